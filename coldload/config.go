@@ -23,6 +23,9 @@ type Config struct {
 	// equal share of it, MemoryBytes at most and leastShare at least. A server's reads are
 	// as many as its clients like.
 	TotalBytes int64
+	// CacheBytes bounds the decoded chunks that are kept for later reads of a stream. The default
+	// is none, which suits a program that reads each row once.
+	CacheBytes int64
 	// GapBytes: ranges of one object this near each other come in one GET. A
 	// request costs about as much as reading this much.
 	GapBytes int64
@@ -93,6 +96,7 @@ func (c Config) Validate() error {
 	bad(c.ScanRefs >= 2 && c.ScanRefs <= 1_000_000, "scan refs", c.ScanRefs, "2 to 1,000,000")
 	bad(c.MemoryBytes >= leastShare, "memory", c.MemoryBytes, "at least 1 MiB")
 	bad(c.TotalBytes >= c.MemoryBytes, "total memory", c.TotalBytes, "at least that of one read")
+	bad(c.CacheBytes >= 0, "cache", c.CacheBytes, "at least 0")
 	bad(c.GapBytes >= 0, "gap", c.GapBytes, "at least 0")
 	bad(c.FetchBytes >= 64<<10, "fetch", c.FetchBytes, "at least 64 KiB")
 	return errors.Join(errs...)

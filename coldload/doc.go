@@ -12,6 +12,7 @@
 // chunks being decoded; it does not grow with the stream. A scan also holds Config.ScanRefs
 // refs, and moves chunks that do not fit to unlinked temporary files. All reads of a Reader
 // share Config.TotalBytes, and chunks kept between pages take up to half as much again.
+// Config.CacheBytes of chunks are kept for reads that repeat.
 //
 // A reader writes nothing to the bucket or the catalog and holds no lease. Objects are immutable
 // and every chunk is verified, so downloaded bytes never expire, and a missing object causes a

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// keepFor is how long footers and the chunks of a finished page are kept. They are
+	// keepFor is how long footers and unused chunks are kept. They are
 	// immutable and every read asks the catalog what is live, so it is independent of the grace.
 	keepFor = 5 * time.Minute
 	// maxPages bounds the paging clients whose chunks are kept.
@@ -27,6 +27,7 @@ type page struct {
 	key        pageKey
 	from, next segment.Pos
 	chunks     *chunkSet
+	isFirst    bool       // streams: a read from the first live row repeats it
 	slot       segment.ID // scans: no earlier slot holds from
 	linked     bool       // scans: see scan.linked
 	expiry     *time.Timer
@@ -41,6 +42,9 @@ type pages struct {
 
 // take removes and returns a page that a read at from continues or repeats, or nil.
 func (ps *pages) take(key pageKey, from segment.Pos) *page {
+	if from == (segment.Pos{}) && key.stream != "" {
+		return ps.remove(func(p *page) bool { return p.key == key && p.isFirst })
+	}
 	if p := ps.remove(func(p *page) bool { return p.key == key && p.next == from }); p != nil {
 		return p
 	}

@@ -19,8 +19,8 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// Reader reads streams. It is safe for concurrent use. Between reads it keeps only footers
-// and the chunks in which limited reads ended.
+// Reader reads streams. It is safe for concurrent use. Between reads it keeps only footers,
+// the chunks in which limited reads ended, and Config.CacheBytes of other chunks.
 type Reader struct {
 	catalog catalog.Catalog
 	classes objstore.Classes
@@ -29,6 +29,7 @@ type Reader struct {
 	mirror  *mirror.Source
 	reads   atomic.Int64 // under way
 	pages   pages
+	chunks  chunkCache
 	spooled atomic.Int64 // bytes in temporary files
 
 	frameGets *semaphore.Weighted // see frameGetBytes
@@ -44,7 +45,10 @@ func New(cat catalog.Catalog, classes objstore.Classes, cfg Config) (*Reader, er
 	}
 	footers := newFooterCache(cfg.Footers)
 	footers.maxWeight = cfg.Footers * weightPerFooter
-	return &Reader{catalog: cat, classes: classes, cfg: cfg, footers: footers, mirror: mirror.NewSource(cat, classes), frameGets: semaphore.NewWeighted(frameGetBytes)}, nil
+	return &Reader{
+		catalog: cat, classes: classes, cfg: cfg, footers: footers, chunks: chunkCache{maxBytes: cfg.CacheBytes},
+		mirror: mirror.NewSource(cat, classes), frameGets: semaphore.NewWeighted(frameGetBytes),
+	}, nil
 }
 
 // Row is a row with the epoch of its position. Its bytes are those of the chunk it came in,
@@ -119,6 +123,7 @@ type reading struct {
 
 	ahead        int64 // see pipeline.ahead
 	footersAhead int
+	chunkBytes   int64 // see admits
 }
 
 // run plans and reads page by page. An object that is gone means that the plan is
@@ -248,6 +253,10 @@ func (rd *reading) read(ctx context.Context, sp *span, pieces []piece) (int, err
 		}
 		rd.kept.close() // a read that stays open would hold that chunk until it ends
 	}
+	if n, err := rd.readCached(ctx, sp, pieces); n > 0 {
+		return n, err
+	}
+	caches := rd.admits(pieces)
 	pl := rd.reader.start(ctx, &rd.buffers, pieces, rd.ahead, rd.room())
 	defer pl.close()
 	for pt := range pl.parts {
@@ -259,6 +268,11 @@ func (rd *reading) read(ctx context.Context, sp *span, pieces []piece) (int, err
 		if pt.err != nil {
 			return 0, pt.err
 		}
+		if caches {
+			for i, raw := range pt.raw {
+				rd.reader.chunks.put(&pt.pieces[i], raw)
+			}
+		}
 		for i, raw := range pt.raw {
 			if err := rd.deliver(ctx, sp, &pt.pieces[i], raw); err != nil || rd.over {
 				return 0, err
@@ -268,6 +282,22 @@ func (rd *reading) read(ctx context.Context, sp *span, pieces []piece) (int, err
 		rd.ahead = pl.ahead
 	}
 	return len(pieces), context.Cause(ctx)
+}
+
+// readCached delivers the leading pieces that are in the cache, and returns how many. Those after
+// a missing one are downloaded with it, so that the cache never splits a GET.
+func (rd *reading) readCached(ctx context.Context, sp *span, pieces []piece) (n int, _ error) {
+	for ; n < len(pieces) && !rd.over && ctx.Err() == nil; n++ {
+		raw := rd.reader.chunks.get(&pieces[n])
+		if raw == nil {
+			break
+		}
+		if err := rd.deliver(ctx, sp, &pieces[n], raw); err != nil {
+			return n + 1, err
+		}
+	}
+	rd.admits(pieces[:n])
+	return n, nil
 }
 
 // begin is where reading a ref begins: a ref that its chain's watermark cuts in two may
@@ -304,7 +334,7 @@ func (rd *reading) deliver(ctx context.Context, sp *span, pc *piece, raw []byte)
 		}
 	}
 	var stale error
-	rows := 0
+	rows, isFirst := 0, rd.fromStart
 	n, on, err := sp.deliverWatched(rd.watcher, raw, next, to, func(r Row) bool {
 		if !rd.times.contains(r.Time) {
 			return true
@@ -323,7 +353,7 @@ func (rd *reading) deliver(ctx context.Context, sp *span, pc *piece, raw []byte)
 	}
 	// A limit that was derived from a count of rows is not reached if some are cleaned.
 	if rd.left == 0 || rd.paged && sp.gaps && (!on || pc.last() >= to) {
-		rd.keepPage(pc, raw)
+		rd.keepPage(pc, raw, isFirst)
 	}
 	if rd.over = !on; rd.over || !pc.ends {
 		return nil

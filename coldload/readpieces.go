@@ -84,14 +84,19 @@ func (rd *reading) needed(pieces []piece) int {
 	return len(pieces)
 }
 
-// keepPage leaves the chunk in which the limit was reached to the next page.
-func (rd *reading) keepPage(p *piece, raw []byte) {
+// keepPage leaves the chunk in which the limit was reached to the next page. isFirst means that it
+// has the first row of a read from the start.
+func (rd *reading) keepPage(p *piece, raw []byte, isFirst bool) {
 	if rd.kept == nil || rd.kept.get(p) == nil {
 		rd.kept = rd.reader.newChunkSet()
-		rd.kept.put(p.id(), bytes.Clone(raw), int64(len(raw)))
+		own := rd.reader.chunks.get(p)
+		if own == nil {
+			own = bytes.Clone(raw)
+		}
+		rd.kept.put(p.id(), own, int64(len(own)))
 	}
 	rd.reader.pages.keep(&page{
-		key: pageKey{stream: rd.stream}, chunks: rd.kept,
+		key: pageKey{stream: rd.stream}, chunks: rd.kept, isFirst: isFirst,
 		from: segment.Pos{Epoch: p.ref.Epoch, Seq: p.first()}, next: segment.Pos{Epoch: p.ref.Epoch, Seq: p.last()},
 	}, rd.reader.cfg.TotalBytes/2)
 }

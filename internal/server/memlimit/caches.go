@@ -12,6 +12,8 @@ const (
 	DefaultFollowerPages = 64 << 20
 	defaultMirrorTails   = 64 << 20
 	defaultSharedRefs    = 16 << 20
+	defaultChunks        = 64 << 20
+	defaultRecentPlans   = 16 << 20
 	defaultSchemas       = 32 << 20
 )
 
@@ -34,6 +36,9 @@ func (h Heap) MirrorTail(chains int) int {
 // SharedRefs returns the bytes of downloaded rows that cursors share.
 func (h Heap) SharedRefs() int64 { return h.Share(64, defaultSharedRefs) }
 
+// RecentPlans returns the bytes in which a writer keeps where its recently read streams start.
+func (h Heap) RecentPlans() int64 { return h.Share(128, defaultRecentPlans) }
+
 // Schemas returns the bytes of compiled schemas that a server keeps.
 func (h Heap) Schemas() int { return int(h.Share(32, defaultSchemas)) }
 
@@ -45,6 +50,9 @@ func (h Heap) StreamCaches() streamops.CacheSizes {
 		LagBytes:    h.Share(12, streamops.DefaultLagCacheBytes),
 	}
 }
+
+// chunks returns the value of coldload.Config.CacheBytes.
+func (h Heap) chunks() int64 { return h.Share(36, defaultChunks) }
 
 // footers returns the value of coldload.Config.Footers.
 func (h Heap) footers() int { return h.tasks(32*footerBytes, coldload.DefaultFooters) }

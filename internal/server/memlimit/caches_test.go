@@ -16,6 +16,8 @@ func cacheSizes(h Heap, shards int) map[string]int64 {
 		"schemas":        int64(h.Schemas()),
 		"expiry":         2 * h.StreamCaches().ExpiryBytes, // in the broker and the auditor
 		"lag":            h.StreamCaches().LagBytes,
+		"recent plans":   h.RecentPlans(),
+		"chunks":         h.Reader().CacheBytes,
 		"footers":        int64(h.Reader().Footers) * footerBytes,
 		"local index":    h.Writer(localtier.Config{}, uint32(shards)).IndexBytes,
 	}

@@ -59,10 +59,10 @@ func (h Heap) tasks(per Heap, most int) int {
 	return int(min(max(h/per, 1), Heap(most)))
 }
 
-// Reader bounds read-ahead, cached footers and the chunks kept for paged reads.
+// Reader bounds read-ahead, and the cached footers and chunks.
 func (h Heap) Reader() coldload.Config {
 	total := h.Share(4, coldload.DefaultTotalBytes)
-	return coldload.Config{TotalBytes: total, MemoryBytes: h.Share(8, coldload.DefaultMemoryBytes), Footers: h.footers()}
+	return coldload.Config{TotalBytes: total, MemoryBytes: h.Share(8, coldload.DefaultMemoryBytes), Footers: h.footers(), CacheBytes: h.chunks()}
 }
 
 // Store bounds the parts that one upload has in flight.
