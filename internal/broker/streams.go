@@ -66,7 +66,7 @@ func (s *Session) listStreams(ctx context.Context, q StreamQuery, limits access.
 	maps.DeleteFunc(pending, func(name string, _ segment.Pos) bool { return !limits.Streams.Has(name) })
 	l := &listing{pending: pending, names: slices.Sorted(maps.Keys(pending)), left: cmp.Or(q.Limit, math.MaxInt), each: each, describe: s.describer(q, limits.Cursors)}
 	if s.caller.Forwarding == ForwardDone {
-		return l.addPendingBefore(ctx, "")
+		return l.finish(ctx)
 	}
 	visit := func(st *catalog.Stream) (bool, error) {
 		err := l.addPendingBefore(ctx, st.Name)
@@ -90,7 +90,7 @@ func (s *Session) listStreams(ctx context.Context, q StreamQuery, limits access.
 	if err != nil {
 		return err
 	}
-	return l.addPendingBefore(ctx, "")
+	return l.finish(ctx)
 }
 
 // listing merges the catalog's streams with those that have unpublished rows.
@@ -100,7 +100,8 @@ type listing struct {
 	stored   map[string]catalog.Stream // of pending, those that the catalog has but may not list
 	left     int
 	each     func(*Stream) error
-	describe func(context.Context, *Stream) error
+	page     []catalog.Stream // added, but not yet passed to each
+	describe func(context.Context, []catalog.Stream, []Stream) error
 }
 
 // lookUpPending prepares a listing of live streams. If a stream's rows were published since pending
@@ -142,32 +143,71 @@ func (l *listing) add(ctx context.Context, st catalog.Stream) error {
 	if len(l.names) > 0 && l.names[0] == st.Name {
 		l.names = l.names[1:]
 	}
-	out := Stream{Stream: st}
-	if err := l.describe(ctx, &out); err != nil {
-		return err
+	if l.page = append(l.page, st); len(l.page) < streamops.DescribePage {
+		return nil
 	}
-	if last := l.pending[st.Name]; st.Last.Less(last) {
-		out.Unpublished, out.Deleted = last, false
-	}
-	return l.each(&out)
+	return l.flush(ctx)
 }
 
-// describer returns a function that adds what a query asks for.
-func (b *Broker) describer(q StreamQuery, cursors access.Prefixes) func(context.Context, *Stream) error {
+// finish adds the streams that follow the catalog's last, and passes on the last page.
+func (l *listing) finish(ctx context.Context) error {
+	if err := l.addPendingBefore(ctx, ""); err != nil {
+		return err
+	}
+	return l.flush(ctx)
+}
+
+func (l *listing) flush(ctx context.Context) error {
+	if len(l.page) == 0 {
+		return nil
+	}
+	out := make([]Stream, len(l.page))
+	if err := l.describe(ctx, l.page, out); err != nil {
+		return err
+	}
+	for i, st := range l.page {
+		out[i].Stream = st
+		if last := l.pending[st.Name]; st.Last.Less(last) {
+			out[i].Unpublished, out[i].Deleted = last, false
+		}
+		if err := l.each(&out[i]); err != nil {
+			return err
+		}
+	}
+	l.page = l.page[:0]
+	return nil
+}
+
+// describer returns a function that sets what a query asks for, for each stream of a page.
+func (b *Broker) describer(q StreamQuery, cursors access.Prefixes) func(context.Context, []catalog.Stream, []Stream) error {
 	if !q.Details && !q.Cursors || b.streams == nil {
-		return func(context.Context, *Stream) error { return nil }
+		return func(context.Context, []catalog.Stream, []Stream) error { return nil }
 	}
 	describer := b.streams.NewDescriber()
 	var lags *streamops.Measurement
-	return func(ctx context.Context, st *Stream) error {
-		details, err := describer.Describe(ctx, &st.Stream)
-		if err == nil && q.Cursors && lags == nil {
-			lags, err = b.NewMeasurement(ctx, streamops.ReadNever)
+	return func(ctx context.Context, page []catalog.Stream, out []Stream) error {
+		details, err := describer.Describe(ctx, page)
+		if err != nil {
+			return err
 		}
-		if st.Details = &details; err == nil && q.Cursors {
-			st.Cursors, _, err = b.streams.Cursors(ctx, streamops.CursorQuery{Stream: st.Name, NameFilter: cursors.Has, Limit: listedCursors, Measurement: lags})
+		for i := range out {
+			out[i].Details = &details[i]
 		}
-		return err
+		if !q.Cursors {
+			return nil
+		}
+		if lags == nil {
+			if lags, err = b.NewMeasurement(ctx, streamops.ReadNever); err != nil {
+				return err
+			}
+		}
+		for i := range out {
+			query := streamops.CursorQuery{Stream: page[i].Name, NameFilter: cursors.Has, Limit: listedCursors, Measurement: lags}
+			if out[i].Cursors, _, err = b.streams.Cursors(ctx, query); err != nil {
+				return err
+			}
+		}
+		return nil
 	}
 }
 

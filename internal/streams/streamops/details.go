@@ -3,9 +3,11 @@ package streamops
 import (
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/streambatch"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -63,28 +65,83 @@ func (m *Manager) NewDescriber() *Describer {
 	return &Describer{m: m, times: map[segment.Chain]*arrivals{}}
 }
 
-// Describe returns a stream's details.
-func (d *Describer) Describe(ctx context.Context, s *catalog.Stream) (out Details, err error) {
-	if len(d.epochs) == 0 || s.Last.Epoch != 0 && catalog.EpochIn(d.epochs, s.Last.Epoch) == nil {
-		if d.rules, err = d.m.Rules(ctx); err != nil {
-			return out, err
+// DescribePage is how many streams Describe should get at once.
+const DescribePage = 1000
+
+// fewRefs is the limit of a page's first plans. Streams that have more refs are planned again, that
+// many at a time, so no query returns more than 32,000 refs.
+const fewRefs = 32
+
+// Describe returns the details of each stream of a page.
+func (d *Describer) Describe(ctx context.Context, streams []catalog.Stream) ([]Details, error) {
+	out := make([]Details, len(streams))
+	if err := d.load(ctx, streams); err != nil {
+		return nil, err
+	}
+	if len(d.epochs) == 0 {
+		return out, nil
+	}
+	var live []int
+	refreshed := map[segment.Chain]bool{}
+	for i := range streams {
+		s := &streams[i]
+		written, err := d.lastWrite(ctx, s, refreshed)
+		if err != nil {
+			return nil, err
 		}
-		if d.epochs, err = d.m.cat.Topologies(ctx); err != nil || len(d.epochs) == 0 {
-			return out, err
+		out[i] = Details{Shard: segment.ShardOf(s.Name, d.epochs[len(d.epochs)-1].Shards), LastWrite: written}
+		out[i].RulePrefix, out[i].RuleAge = d.rules.Match(s.Name)
+		if !s.Deleted && s.Last.Epoch != 0 {
+			live = append(live, i)
 		}
 	}
-	out.Shard = segment.ShardOf(s.Name, d.epochs[len(d.epochs)-1].Shards)
-	out.RulePrefix, out.RuleAge = d.rules.Match(s.Name)
-	if out.LastWrite, err = d.lastWrite(ctx, s); err != nil || s.Deleted || s.Last.Epoch == 0 {
-		return out, err
+	if err := d.addSizes(ctx, streams, out, live, fewRefs); err != nil {
+		return nil, err
 	}
-	plan, err := d.m.cat.Plan(ctx, catalog.PlanRequest{Stream: s.Name, Limit: batchSize})
-	out.addPlan(&plan, segment.Pos{})
-	out.Partial = plan.More
-	return out, err
+	long := slices.DeleteFunc(live, func(i int) bool { return !out[i].Partial })
+	for some := range slices.Chunk(long, fewRefs) {
+		if err := d.addSizes(ctx, streams, out, some, batchSize); err != nil {
+			return nil, err
+		}
+	}
+	return out, nil
 }
 
-func (d *Describer) lastWrite(ctx context.Context, s *catalog.Stream) (_ time.Time, err error) {
+// load reads the rules and epochs for the first page, and for one that has a newer epoch.
+func (d *Describer) load(ctx context.Context, streams []catalog.Stream) (err error) {
+	inUnknownEpoch := func(s catalog.Stream) bool {
+		return s.Last.Epoch != 0 && catalog.EpochIn(d.epochs, s.Last.Epoch) == nil
+	}
+	if len(d.epochs) > 0 && !slices.ContainsFunc(streams, inUnknownEpoch) {
+		return nil
+	}
+	if d.rules, err = d.m.Rules(ctx); err != nil {
+		return err
+	}
+	d.epochs, err = d.m.cat.Topologies(ctx)
+	return err
+}
+
+// addSizes counts up to limit refs of the streams with the given indexes. One that was forgotten
+// since it was listed has no rows.
+func (d *Describer) addSizes(ctx context.Context, streams []catalog.Stream, out []Details, indexes []int, limit int) error {
+	requests := make([]catalog.PlanRequest, len(indexes))
+	for n, i := range indexes {
+		requests[n] = catalog.PlanRequest{Stream: streams[i].Name, Limit: limit}
+	}
+	plans, err := streambatch.PlanStreams(ctx, d.m.cat, requests)
+	if err != nil {
+		return err
+	}
+	for n, i := range indexes {
+		out[i].Size, out[i].Partial = Size{}, plans[n].More
+		out[i].addPlan(&plans[n], segment.Pos{})
+	}
+	return nil
+}
+
+// lastWrite looks for a chain's new slots once per page, because those include every row that the page shows.
+func (d *Describer) lastWrite(ctx context.Context, s *catalog.Stream, refreshed map[segment.Chain]bool) (_ time.Time, err error) {
 	epoch := catalog.EpochIn(d.epochs, s.Last.Epoch)
 	if epoch == nil {
 		return time.Time{}, nil
@@ -97,7 +154,8 @@ func (d *Describer) lastWrite(ctx context.Context, s *catalog.Stream) (_ time.Ti
 		}
 		d.times[c] = times
 	}
-	if times.timeOf(s.Last.Seq).IsZero() {
+	if times.timeOf(s.Last.Seq).IsZero() && !refreshed[c] {
+		refreshed[c] = true
 		err = d.m.addNewSlots(ctx, c, times)
 	}
 	return times.timeOf(s.Last.Seq), err
