@@ -25,6 +25,14 @@ func (p *Plan) Linked(r *Ref, last segment.Pos, first bool) bool {
 	return r.Follows(last, first) || last.Less(r.PrevLast) && p.Dead(r.PrevLast)
 }
 
+// StreamOnlyPlan returns a plan without refs or a TTL. live is where the stream's rows live from in
+// the epoch of its last row, and the plan describes no other epoch.
+func StreamOnlyPlan(s Stream, live segment.Pos) Plan {
+	p := Planner{Plan: Plan{Stream: s, LiveFrom: live}}
+	p.cut(live)
+	return p.Plan
+}
+
 // Planner puts a plan together out of a stream's refs.
 type Planner struct {
 	Plan

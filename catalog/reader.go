@@ -13,6 +13,9 @@ type PlanRequest struct {
 	From   segment.Pos // zero: from the first live row
 	To     segment.Pos // zero: to the tip
 	Limit  int         // refs
+	// StreamOnly asks Plan for StreamOnlyPlan, which takes one statement. The fields above, except
+	// Stream, are then ignored. PlanStreams does not support it.
+	StreamOnly bool
 }
 
 // Plan is the refs to read, in order.

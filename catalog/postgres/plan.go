@@ -11,6 +11,13 @@ import (
 // Plan lists the refs that serve a span of a stream: at most three round trips, whatever their
 // number, on one snapshot.
 func (d *DB) Plan(ctx context.Context, r catalog.PlanRequest) (p catalog.Plan, err error) {
+	if r.StreamOnly {
+		m, err := d.readStream(ctx, "Plan", r.Stream)
+		if err != nil {
+			return p, err
+		}
+		return catalog.StreamOnlyPlan(m.Stream, m.live), nil
+	}
 	err = d.read(ctx, "Plan", func(t *tx) (err error) {
 		p, err = t.plan(r)
 		return err

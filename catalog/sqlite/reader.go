@@ -40,11 +40,14 @@ func (d *DB) Plan(ctx context.Context, r catalog.PlanRequest) (p catalog.Plan, e
 }
 
 func (t *tx) plan(r catalog.PlanRequest) (p catalog.Plan, err error) {
-	settings, err := t.settings()
+	s, newest, err := t.streamBy("s.name = ?", r.Stream)
 	if err != nil {
 		return p, err
 	}
-	s, newest, err := t.streamBy("s.name = ?", r.Stream)
+	if r.StreamOnly {
+		return catalog.StreamOnlyPlan(s, newest), nil
+	}
+	settings, err := t.settings()
 	if err != nil {
 		return p, err
 	}

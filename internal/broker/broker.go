@@ -109,6 +109,7 @@ type Broker struct {
 	watchers    watchers
 	pace        followPace
 	sharedRefs  sharedRefs
+	plans       *recentPlans
 	reads       *memlimit.Pool // see AdmitRead
 	accounts    access.Accounts
 	deliveries  deliveries
@@ -174,6 +175,7 @@ func (p Parts) New(role Role, o Options) *Broker {
 	b.feeds.catchUps, b.feeds.tipLoads = memlimit.NewSlots(MaxCatchUps, access.Reads), memlimit.NewSlots(maxTipLoads, access.Reads)
 	heap := o.heap()
 	b.feeds.maxBytes, b.sharedRefs.maxBytes, b.mirrorTails.heap = heap.FollowerPages(), heap.SharedRefs(), heap
+	b.plans = &recentPlans{catalog: p.Catalog, maxEntries: int(heap.RecentPlans() / recentPlanBytes)}
 	b.outcomes = txn.NewOutcomes(p.Catalog)
 	b.outcomes.Poll = o.MinPoll
 	if o.Remote != nil {

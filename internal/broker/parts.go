@@ -43,6 +43,7 @@ type Writer interface {
 	Topics() topic.Log
 
 	Read(ctx context.Context, stream string, from, to segment.Seq) iter.Seq2[segment.Row, error]
+	ReadBorrowed(ctx context.Context, stream string, from, to segment.Seq) iter.Seq2[segment.Row, error]
 	ShardLog
 	Await(ctx context.Context, shard segment.Shard, seq segment.Seq) error
 	StreamEnds(ctx context.Context, shard segment.Shard, from segment.Seq) (ends map[string]segment.Seq, next segment.Seq, err error)

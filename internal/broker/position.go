@@ -74,6 +74,8 @@ type Range struct {
 	Tail    int
 	// Published omits the rows that only a shard's owner has, so that the read needs no owner.
 	Published bool
+	// Borrow means that the caller keeps no row, so none needs to be Owned.
+	Borrow bool
 	// BareFrom and BareTo are the bounds that were given without an epoch; see CheckStreamEpoch.
 	BareFrom, BareTo BareSeq
 

@@ -15,10 +15,14 @@ import (
 func (r *streamRead) readPublished(ctx context.Context) error {
 	disk, onDisk := r.diskStart(ctx)
 	for atDisk := false; onDisk || r.shared; atDisk = true {
-		ref, start, ok := r.nextRef(ctx)
+		ref, start, ok := r.nextRef(ctx, onDisk)
 		switch {
 		case !ok:
 			return r.readBucket(ctx, r.bounds)
+		case ref == nil && onDisk && r.maySkipToDisk():
+			// The plan is newer than disk, and rows leave the disk only after they are absorbed.
+			r.next = later(r.next, disk)
+			return nil
 		case ref == nil:
 			return r.readMirrored(ctx)
 		case onDisk && (atDisk || !start.Less(disk)):
@@ -41,6 +45,13 @@ func (r *streamRead) readPublished(ctx context.Context) error {
 		}
 	}
 	return r.readBucket(ctx, r.bounds)
+}
+
+// maySkipToDisk reports whether a read without published rows left can move to the disk's first
+// position. One from an explicit first position cannot: checkDisk would take it to be past the rows
+// of a forgotten stream.
+func (r *streamRead) maySkipToDisk() bool {
+	return r.mirroredRows == fromDisk && (r.progress == atStart || forgotten.IsResumed(r.next))
 }
 
 // cleanedFrom reports whether a ref or a later one may have cleaned rows, which the disk would still
@@ -88,8 +99,8 @@ func (r *streamRead) missesNothing(ctx context.Context, p *catalog.Plan) bool {
 // nextRef returns the ref with the read's next published row, and the position to continue at. The
 // ref is nil if no such row is left. If a trim, a loss or an error is in the way, ok is false, and
 // a read of the bucket reports it.
-func (r *streamRead) nextRef(ctx context.Context) (ref *catalog.Ref, start segment.Pos, ok bool) {
-	p, err := r.catalog.Plan(ctx, catalog.PlanRequest{Stream: r.stream, From: r.next, Limit: 1})
+func (r *streamRead) nextRef(ctx context.Context, onDisk bool) (ref *catalog.Ref, start segment.Pos, ok bool) {
+	p, err := r.planNextRef(ctx, onDisk)
 	fromStart := r.next == segment.Pos{}
 	switch {
 	case err != nil:
@@ -111,4 +122,14 @@ func (r *streamRead) nextRef(ctx context.Context) (ref *catalog.Ref, start segme
 		return ref, later(start, live), ref.Kind != catalog.RefLost
 	}
 	return ref, start, ref.Kind != catalog.RefLost && !start.Less(live) && ref.PrevLast.Less(r.next)
+}
+
+// planNextRef uses no earlier plan of a partition, because cleaning changes its rows without a trim.
+func (r *streamRead) planNextRef(ctx context.Context, onDisk bool) (catalog.Plan, error) {
+	prefix := r.PrefixCache().Get()
+	mayBeCleaned := prefix.Has(r.stream) || prefix == "" && mayBePartition(r.stream)
+	if onDisk && !mayBeCleaned {
+		return r.plans.first(ctx, r.stream, r.next)
+	}
+	return r.catalog.Plan(ctx, catalog.PlanRequest{Stream: r.stream, From: r.next, Limit: 1})
 }

@@ -25,12 +25,12 @@ type streamOptions struct {
 	shared bool   // the read may use sharedRefs
 	probe  bool   // ErrNoStream requires that the disk has no row outside the range either
 
-	published bool // see Range.Published
+	published, borrow bool // see Range
 }
 
 // checkedRows is streamRows, and checks the range's token against the history.
 func (e *epoch) checkedRows(ctx context.Context, stream string, r *Range, o streamOptions) iter.Seq2[Row, error] {
-	o.published = r.Published
+	o.published, o.borrow = r.Published, r.Borrow
 	return coldload.Checked(e.streamRows(ctx, stream, r.From, r.bounds(), o), r.Token, func(tok segment.Token) error {
 		return e.reader.Check(ctx, stream, tok)
 	})
@@ -345,17 +345,24 @@ func (r *streamRead) readDisk(ctx context.Context, trims *trimFilter) error {
 		last = to.Seq
 	}
 	row := Row{ShardRow: coldload.ShardRow{Stream: r.stream, Epoch: r.number}, Term: r.origin.termIn(r.number)}
-	for stored, err := range r.writerRows(ctx, r.stream, first, last, r.bounds.Watcher) {
+	for stored, err := range r.localRows(ctx, first, last) {
 		if err != nil {
 			return err
 		}
 		// A row after a gap is stored among other streams' rows, which its holder should not retain.
-		row.Owned, row.Row = row.Seq != 0 && stored.Seq == row.Seq+1, stored
+		row.Owned, row.Row = !r.borrow && row.Seq != 0 && stored.Seq == row.Seq+1, stored
 		if live, err := trims.isLive(ctx, &row.ShardRow); err != nil || live && !r.emit(&row) {
 			return err
 		}
 	}
 	return nil
+}
+
+func (r *streamRead) localRows(ctx context.Context, from, to segment.Seq) iter.Seq2[segment.Row, error] {
+	if r.borrow && r.bounds.Watcher == nil {
+		return r.writer.ReadBorrowed(ctx, r.stream, from, to)
+	}
+	return r.writerRows(ctx, r.stream, from, to, r.bounds.Watcher)
 }
 
 // writerRows reads a stream from the writer's files for a watcher, which may be nil.

@@ -12,19 +12,92 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/rowformat"
+	"github.com/strandline/strandline/segment"
 )
 
 // appendLine appends what json.Encoder makes of LineOf: measured, a row of 200
 // bytes takes a third of its time, and no allocation. A test holds the two together.
 func appendLine(b []byte, row *coldload.ShardRow, token string) []byte {
-	b = append(b, `{"stream":`...)
-	b = appendText(b, []byte(row.Stream))
-	b = append(b, `,"epoch":`...)
-	b = strconv.AppendUint(b, uint64(row.Epoch), 10)
-	b = append(b, `,"seq":`...)
-	b = strconv.AppendUint(b, uint64(row.Seq), 10)
-	b = append(b, `,"ts":"`...)
-	b = time.Unix(0, row.Row.Time).UTC().AppendFormat(b, time.RFC3339Nano)
+	b = strconv.AppendUint(appendLineStart(b, row), uint64(row.Seq), 10)
+	b = time.Unix(0, row.Row.Time).UTC().AppendFormat(append(b, timeMember...), time.RFC3339Nano)
+	return appendLineEnd(b, row, token)
+}
+
+const timeMember = `,"ts":"`
+
+// lineEncoder is appendLine for the rows of one response. It reuses the text that a row shares with
+// the one before it: the stream, the epoch, and the time up to its second.
+type lineEncoder struct {
+	count int // of lines so far
+
+	stream       string
+	epoch        segment.Epoch
+	second       int64
+	start, clock sharedText
+}
+
+// sharedText is a copy of a short part of a line. It is empty if that part did not fit.
+type sharedText struct {
+	bytes [160]byte
+	n     int
+}
+
+func (t *sharedText) set(text []byte) {
+	if t.n = copy(t.bytes[:], text); t.n < len(text) {
+		t.n = 0
+	}
+}
+
+func (e *lineEncoder) append(b []byte, row *coldload.ShardRow, token string) []byte {
+	e.count++
+	b = strconv.AppendUint(e.appendStart(b, row), uint64(row.Seq), 10)
+	t := time.Unix(0, row.Row.Time)
+	b = appendFraction(e.appendClock(b, t), t.Nanosecond())
+	return appendLineEnd(append(b, 'Z'), row, token)
+}
+
+func (e *lineEncoder) appendStart(b []byte, row *coldload.ShardRow) []byte {
+	if e.start.n > 0 && row.Stream == e.stream && row.Epoch == e.epoch {
+		return append(b, e.start.bytes[:e.start.n]...)
+	}
+	from := len(b)
+	b = appendLineStart(b, row)
+	e.stream, e.epoch = row.Stream, row.Epoch
+	e.start.set(b[from:])
+	return b
+}
+
+func (e *lineEncoder) appendClock(b []byte, t time.Time) []byte {
+	if e.clock.n > 0 && t.Unix() == e.second {
+		return append(b, e.clock.bytes[:e.clock.n]...)
+	}
+	from := len(b)
+	b = bytes.TrimSuffix(t.UTC().AppendFormat(append(b, timeMember...), time.RFC3339), []byte("Z"))
+	e.second = t.Unix()
+	e.clock.set(b[from:])
+	return b
+}
+
+// appendFraction appends the part of a second as time.RFC3339Nano does.
+func appendFraction(b []byte, nanos int) []byte {
+	if nanos == 0 {
+		return b
+	}
+	point := len(b)
+	b = strconv.AppendInt(b, int64(time.Second)+int64(nanos), 10) // the leading 1 keeps the zeros after it
+	b[point] = '.'
+	return bytes.TrimRight(b, "0")
+}
+
+// appendLineStart appends a line up to the value of seq.
+func appendLineStart(b []byte, row *coldload.ShardRow) []byte {
+	b = appendText(append(b, `{"stream":`...), []byte(row.Stream))
+	b = strconv.AppendUint(append(b, `,"epoch":`...), uint64(row.Epoch), 10)
+	return append(b, `,"seq":`...)
+}
+
+// appendLineEnd appends a line from the closing quote of its time on.
+func appendLineEnd(b []byte, row *coldload.ShardRow, token string) []byte {
 	b = append(b, '"')
 	txn := row.Txn
 	if topic.IsExplicit(txn) {

@@ -29,3 +29,16 @@ func hasUndelivered(socket *net.TCPConn) (pending bool) {
 	})
 	return err == nil && pending
 }
+
+// setCork makes a socket hold back partial packets, or sends them. It fails only for a closed socket.
+func setCork(socket *net.TCPConn, hold bool) {
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return
+	}
+	value := 0
+	if hold {
+		value = 1
+	}
+	_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_CORK, value) })
+}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"math"
+	"strings"
 	"testing"
 	"time"
 
@@ -52,5 +53,19 @@ func TestNewRequestIDIsAVersion7UUID(t *testing.T) {
 	age := time.Since(time.Unix(u.Time().UnixTime()))
 	if err != nil || u.Version() != 7 || u.Variant() != uuid.RFC4122 || age.Abs() > time.Hour || id == newRequestID() {
 		t.Errorf("%s is %v old: %v", id, age, err)
+	}
+}
+
+func TestLineEncoderWritesWhatAppendLineDoes(t *testing.T) {
+	var lines lineEncoder
+	for _, stream := range []string{"a", `"b"`, strings.Repeat("long", 50)} {
+		for epoch := range segment.Epoch(2) {
+			for _, nanos := range []int64{0, 1, 10, 999_999_999, 1e9, 1e9 + 1e8, -1, -1e9, math.MinInt64, math.MaxInt64} {
+				row := &coldload.ShardRow{Stream: stream, Epoch: epoch, Row: segment.Row{Seq: 100, Time: nanos}}
+				if got, want := lines.append(nil, row, ""), appendLine(nil, row, ""); string(got) != string(want) {
+					t.Errorf("got %s, want %s", got, want)
+				}
+			}
+		}
 	}
 }

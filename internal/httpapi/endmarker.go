@@ -41,6 +41,33 @@ func negotiateEndMarker(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
+// serverBufferBytes is the size of net/http's write buffer, which has the header.
+const serverBufferBytes = 4 << 10
+
+// finish is end for a read. If nothing was written yet, the response needs no chunks. net/http still
+// writes its own buffer and the rest separately, so the socket joins them, and the client wakes once.
+func (o *rowWriter) finish(r *http.Request, hasTrailer bool) {
+	if o.bulk || hasTrailer {
+		_ = o.end() // the client may be gone
+		return
+	}
+	if o.marked {
+		o.buf = append(o.buf, endLine...)
+	}
+	o.w.Header().Set("Content-Length", strconv.Itoa(len(o.buf)))
+	o.w.WriteHeader(http.StatusOK)
+	s, known := r.Context().Value(socketKey{}).(socket)
+	if !known || r.ProtoMajor != 1 || len(o.buf) < serverBufferBytes {
+		_ = o.write() // likewise
+		return
+	}
+	setCork(s.tcp, true)
+	defer setCork(s.tcp, false)
+	if o.write() == nil {
+		_ = o.control.Flush() // likewise
+	}
+}
+
 // end finishes a complete response.
 func (o *rowWriter) end() error {
 	if o.marked {

@@ -99,6 +99,10 @@ func (w *writer) Registered(segment.Shard) (segment.ID, uint64) { return 0, 0 }
 
 func (w *writer) Ready() error { return w.ready }
 
+func (w *writer) ReadBorrowed(ctx context.Context, stream string, from, to segment.Seq) iter.Seq2[segment.Row, error] {
+	return w.Read(ctx, stream, from, to)
+}
+
 func (w *writer) Read(_ context.Context, _ string, from, to segment.Seq) iter.Seq2[segment.Row, error] {
 	return func(yield func(segment.Row, error) bool) {
 		if len(w.reads) == 0 {

@@ -67,7 +67,7 @@ func TestUnforwardedReadAtFormerOwnerNamesTheOwner(t *testing.T) {
 // closedOnRead is a writer that loses its shard after a read has begun.
 type closedOnRead struct{ broker.Writer }
 
-func (closedOnRead) Read(context.Context, string, segment.Seq, segment.Seq) iter.Seq2[segment.Row, error] {
+func (closedOnRead) ReadBorrowed(context.Context, string, segment.Seq, segment.Seq) iter.Seq2[segment.Row, error] {
 	return func(yield func(segment.Row, error) bool) { yield(segment.Row{}, localtier.ErrClosed) }
 }
 

@@ -152,6 +152,11 @@ func FuzzAppendLine(f *testing.F) {
 		if err := json.NewEncoder(&want).Encode(l); err != nil {
 			t.Fatal(err)
 		}
+		var lines lineEncoder
+		lines.append(nil, &coldload.ShardRow{Stream: "s", Epoch: 3, Row: segment.Row{Time: row.Time + 1}}, "")
+		if got := lines.append(nil, &coldload.ShardRow{Stream: stream, Epoch: 3, Row: row}, token); !bytes.Equal(got, want.Bytes()) {
+			t.Fatalf("a lineEncoder wrote %s, want %s", got, want.Bytes())
+		}
 		if got := appendLine(nil, &coldload.ShardRow{Stream: stream, Epoch: 3, Row: row}, token); !bytes.Equal(got, want.Bytes()) {
 			t.Fatalf("%s, want %s", got, want.Bytes())
 		}

@@ -16,7 +16,9 @@ import (
 const (
 	// outletBytes are gathered before they are written.
 	outletBytes = 32 << 10
-	// bulkBytes replaces outletBytes after the first write of a read, to save system calls.
+	// firstBytes replaces outletBytes in a read, so that most responses are sent whole.
+	firstBytes = 64 << 10
+	// bulkBytes replaces firstBytes after the first write of a read, to save system calls.
 	bulkBytes = 128 << 10
 )
 
@@ -52,7 +54,7 @@ func (o *rowWriter) borrowBuffer() (release func()) {
 
 // full writes once enough is gathered.
 func (o *rowWriter) full() error {
-	if len(o.buf) < outletBytes || o.bulk && len(o.buf) < bulkBytes {
+	if len(o.buf) < firstBytes || o.bulk && len(o.buf) < bulkBytes {
 		return nil
 	}
 	o.bulk = true

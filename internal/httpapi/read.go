@@ -101,16 +101,16 @@ func (s *server) stream(w http.ResponseWriter, r *http.Request, session *broker.
 	}
 	out, decoder := newRowWriter(w, r), s.decoderFor(w, r, session)
 	defer out.borrowBuffer()()
-	sent := 0
+	var lines lineEncoder
 	for row, err := range rows {
 		if cause := context.Cause(r.Context()); err != nil && errors.Is(cause, access.ErrRevoked) {
 			err = cause // whatever a read that is cut calls it
 		}
-		if err != nil && sent == 0 {
+		if err != nil && lines.count == 0 {
 			s.fail(w, r, err)
 			return
 		}
-		if sent == 0 {
+		if lines.count == 0 {
 			w.Header().Set("Content-Type", ndjsonType)
 		}
 		if err != nil {
@@ -127,18 +127,17 @@ func (s *server) stream(w http.ResponseWriter, r *http.Request, session *broker.
 			token = row.Token().String()
 		}
 		s.Broker.Expose(r.Context(), row.Stream, &row.Row)
-		out.buf = decoder.ofRow(&row.Row).addTo(appendLine(out.buf, &row.ShardRow, token))
+		out.buf = decoder.ofRow(&row.Row).addTo(lines.append(out.buf, &row.ShardRow, token))
 		if out.full() != nil {
 			return // the client is gone
 		}
-		sent++
 	}
-	if markOpenTransaction(w, session) && out.marked {
+	stopped := markOpenTransaction(w, session)
+	if stopped && out.marked {
 		out.buf, out.marked = append(out.buf, openEndLine...), false // instead of endLine
 	}
-	if sent == 0 {
+	if lines.count == 0 {
 		w.Header().Set("Content-Type", ndjsonType)
-		w.WriteHeader(http.StatusOK)
 	}
-	_ = out.end() // the client may be gone
+	out.finish(r, stopped)
 }

@@ -176,7 +176,7 @@ func TestReadFormats(t *testing.T) {
 			t.Errorf("%s: %+v", query, p)
 		}
 	}
-	s.append("late", strings.Repeat("1", outletBytes), "not JSON")
+	s.append("late", strings.Repeat("1", firstBytes), "not JSON")
 	res, err := http.Get(s.owner.URL + "/v1/streams/late/rows?format=json")
 	s.must(err)
 	if _, err := io.Copy(io.Discard, res.Body); err == nil {

@@ -24,13 +24,12 @@ func (s *server) sendRows(w http.ResponseWriter, r *http.Request, session *broke
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	out := rowWriter{w: w, control: http.NewResponseController(w)}
 	defer out.borrowBuffer()()
-	started := false
 	for row, err := range rows {
 		if err == nil {
 			out.buf, err = s.appendPayload(out.buf, &row.ShardRow, format)
 		}
 		switch {
-		case err != nil && started:
+		case err != nil && out.bulk:
 			// An error line would look like a payload, so the client gets a broken response instead.
 			s.log(w, r, problemOf(err), err)
 			panic(http.ErrAbortHandler)
@@ -38,12 +37,11 @@ func (s *server) sendRows(w http.ResponseWriter, r *http.Request, session *broke
 			s.fail(w, r, err)
 			return
 		}
-		if started = started || len(out.buf) >= outletBytes; out.full() != nil {
+		if out.full() != nil {
 			return
 		}
 	}
-	markOpenTransaction(w, session)
-	_ = out.write() // the client may be gone
+	out.finish(r, markOpenTransaction(w, session))
 }
 
 func (s *server) appendPayload(buf []byte, row *coldload.ShardRow, format rowformat.Format) ([]byte, error) {

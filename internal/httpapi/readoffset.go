@@ -71,6 +71,7 @@ func (s *server) readWithin(ctx context.Context, session *broker.Session, stream
 	if b.offset != nil {
 		return s.Stack.Topics.For(session).ReadFromOffset(ctx, stream, *b.offset, b.Range)
 	}
+	b.Borrow = true // each row is encoded before the next is read
 	origin, rows := session.Read(ctx, stream, b.Range)
 	return origin, rows, nil
 }

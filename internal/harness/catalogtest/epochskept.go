@@ -78,6 +78,9 @@ func testPlanOlderKeeps(t *testing.T, open Open) {
 	w.OK(err)
 	Equal(t, "live_from", p.LiveFrom, pos(1, 3))
 	Equal(t, "refs", len(p.Refs), 2)
+	only, err := w.C.Plan(w.Ctx, catalog.PlanRequest{Stream: s, StreamOnly: true})
+	w.OK(err)
+	Equal(t, "the newest chain's watermark, without refs", only.LiveFrom, p.LiveIn(2))
 	// The stream's own live_from cuts all below it, whatever the chains keep.
 	_, err = w.C.TrimStream(w.Ctx, s, pos(2, 10))
 	w.OK(err)

@@ -60,6 +60,13 @@ func testPlan(t *testing.T, open Open) {
 	Equal(t, "live_from", p.LiveFrom, pos(12))
 	Equal(t, "first ref at or above", p.Refs[0].First, 11)
 	Equal(t, "tip", p.Stream.Last, pos(24))
+	only, err := w.C.Plan(w.Ctx, catalog.PlanRequest{Stream: "a", StreamOnly: true})
+	w.OK(err)
+	Equal(t, "the stream only", only.Stream, p.Stream)
+	Equal(t, "its live_from", only.LiveFrom, pos(12))
+	Equal(t, "its refs", len(only.Refs), 0)
+	_, err = w.C.Plan(w.Ctx, catalog.PlanRequest{Stream: "absent", StreamOnly: true})
+	Equal(t, "an absent stream", errors.Is(err, catalog.ErrNotFound), true)
 }
 
 func testPages(t *testing.T, open Open) {

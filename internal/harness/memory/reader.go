@@ -51,6 +51,10 @@ func (t *tx) plan(r catalog.PlanRequest) (p catalog.Plan, err error) {
 	if err != nil {
 		return p, err
 	}
+	if r.StreamOnly {
+		live, err := t.liveIn(s, s.Last.Epoch)
+		return catalog.StreamOnlyPlan(s.Stream, live), err
+	}
 	pl, err := catalog.NewPlanner(s.Stream, r, catalog.PageSize(r.Limit), func(e segment.Epoch) (segment.Pos, error) { return t.liveIn(s, e) })
 	if err != nil {
 		return p, err
