@@ -123,3 +123,31 @@ func TestPacedLoadsKeepTheirBill(t *testing.T) {
 		}
 	}
 }
+
+func TestCallersThatWaitNeedNoTrialAfterAPause(t *testing.T) {
+	t.Parallel()
+	const rounds = 10
+	withSlowBucket(t, 1, Config{}, func(t *testing.T, b *slowBucket) {
+		for series, callers := range []int{4, 4, 16, 16, 1} {
+			var delayed atomic.Int64
+			var running sync.WaitGroup
+			before := b.puts.Load()
+			for i := range callers {
+				running.Go(func() {
+					for range rounds {
+						time.Sleep(time.Duration(i+1) * 100 * time.Microsecond)
+						if b.appendShared("s", 1) {
+							delayed.Add(1)
+						}
+					}
+				})
+			}
+			running.Wait()
+			sameCallers := series == 1 || series == 3
+			if puts := b.puts.Load() - before; sameCallers && (delayed.Load() > 0 || puts != rounds) {
+				t.Errorf("%d callers after a pause: %d appends were delayed, and %d rounds took %d PUTs", callers, delayed.Load(), rounds, puts)
+			}
+			time.Sleep(3 * time.Second)
+		}
+	})
+}

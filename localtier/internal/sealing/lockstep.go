@@ -12,6 +12,8 @@ import (
 //
 // A client that gathers rows while it waits behaves like that too, but its requests shrink when
 // uploads come sooner. That ends the skipping, and lengthens the next trial.
+//
+// Callers that have passed their trial need no other after a pause, as long as they behave as before.
 
 const (
 	// promptness is how soon after an upload the next append must follow. It allows for starting a process.
@@ -21,8 +23,11 @@ const (
 	// A trial takes from minTrial to maxTrial rounds. It grows after a run of fewer than shortRun skips.
 	minTrial, maxTrial = 2, 256
 	shortRun           = 8
-	// maxRun starts a new trial, because a paced load at about the speed of the uploads never ends a run.
-	maxRun = 128
+	// A trial follows firstRun skips, because a paced load at about the speed of the uploads never ends
+	// a run. Each such trial doubles the next run, up to maxRun, until a run ends for another reason.
+	firstRun, maxRun = 128, 1024
+	// pause is how long recognised callers must be idle for their next append to begin a new series.
+	pause = 250 * time.Millisecond
 	// forgetAfter without an append, the next callers are probably others, and get the shortest trial.
 	forgetAfter = 2 * time.Second
 )
@@ -32,6 +37,7 @@ type round struct {
 	appends, rows int
 	stray         bool // one of them did not follow an upload promptly
 	skipped       bool // it did not have to wait for the window
+	resumed       bool // it is the first after a pause, so further callers may follow during its upload
 }
 
 // lockstep recognises callers that wait for each acknowledgement. It is safe for concurrent use.
@@ -40,11 +46,12 @@ type lockstep struct {
 	open                  round
 	uploading             *round
 	expected              int // appends of the last round
+	expectedBefore        int // of the round before it
 	arrivedAt, uploadedAt time.Time
 
 	passed, extraTrial int // rounds
 	leastRows          int // of a round of the trial, without the first, whose rows were gathered before it
-	skips              int
+	skips, extraRun    int
 	skippedRows        int // without the first skip, whose rows were gathered during a window
 }
 
@@ -60,14 +67,19 @@ func (l *lockstep) restart() {
 	default:
 		l.extraTrial = max(l.extraTrial-1, 0)
 	}
-	l.passed, l.skips, l.skippedRows = 0, 0, 0
+	l.passed, l.skips, l.skippedRows, l.extraRun = 0, 0, 0, 0
 }
 
 // arrive records an append that waits for an upload, and reports whether the seal loop has to check again.
 func (l *lockstep) arrive(rows int, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.uploading != nil || now.Sub(l.uploadedAt) > promptness {
+	idle := l.uploading == nil && l.open.appends == 0 && now.Sub(l.uploadedAt) > pause
+	if idle && l.recognised() {
+		l.open.resumed, l.uploadedAt = true, now
+		l.expected = max(l.expected, l.expectedBefore) // callers seldom all stop in the same round
+	}
+	if !l.prompt(now) {
 		l.open.stray = true
 		l.restart()
 	}
@@ -78,6 +90,14 @@ func (l *lockstep) arrive(rows int, now time.Time) bool {
 	l.open.rows += rows
 	l.arrivedAt = now
 	return l.recognised() && l.open.appends == l.expected
+}
+
+// prompt reports whether an append at this time fits callers that wait for each upload.
+func (l *lockstep) prompt(now time.Time) bool {
+	if l.uploading != nil {
+		return l.uploading.resumed && now.Sub(l.uploadedAt) <= promptness
+	}
+	return now.Sub(l.uploadedAt) <= promptness
 }
 
 // gains reports whether the open round may skip the window: the rounds have kept over half of their size.
@@ -120,7 +140,11 @@ func (l *lockstep) uploaded(now time.Time) {
 	if r == nil {
 		return
 	}
-	l.uploading, l.uploadedAt, l.expected = nil, now, r.appends
+	l.uploading, l.uploadedAt = nil, now
+	l.expectedBefore, l.expected = l.expected, r.appends
+	if r.resumed {
+		l.expected += l.open.appends
+	}
 	interrupted := r.stray || l.open.stray
 	switch {
 	case interrupted || r.appends == 0:
@@ -141,8 +165,9 @@ func (l *lockstep) countSkip(rows int) {
 		l.skippedRows += rows
 	}
 	l.skips++
-	if l.skips == maxRun {
+	if run := firstRun + l.extraRun; l.skips == run {
 		l.restart()
+		l.extraRun = min(2*run, maxRun) - firstRun
 	}
 }
 

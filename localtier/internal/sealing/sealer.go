@@ -217,7 +217,7 @@ func (s *Sealer) untilSeal(now, last time.Time, need demand, bursts burstWait) t
 		if bursts.blocked || need >= hurried {
 			wait = min(wait, spare)
 		} else if gather, ok := s.skipForCallers(now); ok {
-			wait = min(wait, max(spare, gather))
+			wait = max(min(wait, spare), gather)
 		}
 	}
 	// A blocked producer sends a fixed amount per upload, so its buffered records would expire.
