@@ -147,6 +147,8 @@ func (s *shardLog) enqueueLocked(ctx context.Context, q *request, frames [][]seg
 	if q.Ack == AckMirrored {
 		s.mirror.CountAppend(size)
 	}
+	// The mirror's commit overlaps the fsync, unless the caller does not wait for it.
+	mirrors := q.Ack == AckMirrored && !q.pending()
 	var previous segment.Seq
 	for i, rows := range frames {
 		if i > 0 && p.ID != "" { // only a Kafka batch has several; see partitions.CutBatch
@@ -156,7 +158,7 @@ func (s *shardLog) enqueueLocked(ctx context.Context, q *request, frames [][]seg
 		}
 		b := segment.Batch{Stream: stream, Rows: rows, Producer: p.ID, Sequence: p.Sequence, SentBytes: partitions.SentBytes(q.partition, i, rows)}
 		// The end of ctx is not looked at again: between two frames it would be too late.
-		ticket, err := s.wal.AppendWith(context.Background(), &b, wal.AppendOptions{Digest: digest, Packed: packed, Delay: s.writeDelay(q)})
+		ticket, err := s.wal.AppendWith(context.Background(), &b, wal.AppendOptions{Digest: digest, Packed: packed, Delay: s.writeDelay(q), Copy: mirrors})
 		if err != nil {
 			return first, queued, s.refusedInLine(err)
 		}

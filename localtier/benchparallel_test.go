@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/catalog/formatlevel"
+	"github.com/strandline/strandline/internal/streams/namespace"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -37,7 +39,7 @@ func BenchmarkAppendParallel(b *testing.B) {
 	}
 }
 
-// BenchmarkAppendShards spreads 64 producers over shards, each of which syncs on its own.
+// BenchmarkAppendShards spreads 64 producers over shards.
 func BenchmarkAppendShards(b *testing.B) {
 	for _, shards := range []uint32{1, 4, 16, 64} {
 		b.Run(fmt.Sprintf("shards=%d", shards), func(b *testing.B) { appendLoop(b, 64, 64, shardAppender(b, shards)) })
@@ -249,4 +251,37 @@ func filledDir(b testing.TB, rows, streams int) string {
 		b.Fatal(err)
 	}
 	return dir
+}
+
+// BenchmarkAppendMany sends requests of one row for each of 128 streams, as a client that combines appends does.
+func BenchmarkAppendMany(b *testing.B) {
+	const width, streams = 128, 1000
+	wr := shardedBenchWriter(b, 4, func(o *Options) {
+		o.Config.WAL, o.Config.MaxUnpublished = hugeSegments(), math.MaxInt64
+		if err := formatlevel.Upgrade(b.Context(), o.Catalog); err != nil {
+			b.Fatal(err)
+		}
+	})
+	b.Cleanup(func() { leaveUnpublished(b, wr) })
+	payload, all := noise(256), manyAppends(streams, 1, AckLocal)
+	appends, rows := make([]StreamAppend, width), make([]segment.Row, width)
+	worked := cpuTime(b)
+	b.ReportAllocs()
+	b.ResetTimer()
+	for sent := 0; sent < b.N; sent += width {
+		request := fmt.Sprint("request-", sent)
+		for i := range appends {
+			rows[i] = segment.Row{Payload: payload}
+			producer := Producer{ID: namespace.OneTimeProducer(request, i), Sequence: 1}
+			appends[i] = StreamAppend{
+				Stream: all[(sent+i)%streams].Stream, Rows: rows[i : i+1],
+				Options: AppendOptions{Ack: AckLocal, Producer: producer, Keyed: true, Request: request},
+			}
+		}
+		wr.AppendMany(b.Context(), appends)
+		if err := appends[0].Err; err != nil {
+			b.Fatal(err)
+		}
+	}
+	b.ReportMetric(float64((cpuTime(b)-worked).Nanoseconds())/float64(b.N), "cpu-ns/row")
 }

@@ -168,6 +168,13 @@ func (c *carried) queuedProducers() []segment.Producer {
 	return out
 }
 
+// replaces reports whether the previous change has no effect, because this one has the same entry and
+// the same write. That is so for the batches of a request to many streams.
+func (ch *carriedChange) replaces(previous *carriedChange) bool {
+	batches := ch.kind == segment.KindBatch && previous.kind == segment.KindBatch
+	return batches && ch.ticket.Done() == previous.ticket.Done() && ch.producer.ID == previous.producer.ID
+}
+
 // apply is the frame's effect.
 func (ch *carriedChange) apply(cursors map[string]segment.Seq, producers *segment.Producers) {
 	if ch.kind == segment.KindBatch {
@@ -208,6 +215,9 @@ func (c *carried) settle() {
 	n := 0
 	for ; n < len(c.pending) && isDone(c.pending[n].ticket); n++ {
 		ch := c.pending[n]
+		if n+1 < len(c.pending) && c.pending[n+1].replaces(ch) {
+			continue
+		}
 		// The ticket is done, so this does not wait.
 		if end, err := ch.ticket.Wait(context.Background()); err == nil {
 			ch.apply(c.cursors, c.producers)

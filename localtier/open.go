@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -133,6 +134,7 @@ type limits struct {
 	seals   *sealing.Budget
 	fetch   chan struct{}
 	spares  spareKeepers
+	rounds  *wal.Rounds
 	mirror  *mirroring.Sender
 	latency *writerLatency
 
@@ -153,6 +155,8 @@ func newLimits(o Options) *limits {
 		l.uploads.queuedFrom = smallSlot // appends wait for the compression of these
 	}
 	l.latency = o.latency
+	// A round keeps up with the requests of about two processors.
+	l.rounds = cmp.Or(c.WAL.Rounds, wal.NewRounds(runtime.GOMAXPROCS(0)/2))
 	l.windows = producers.NewShared(c.ProducerWindow, 2*c.Hydrating)
 	l.indexes = newIndexBudget(c.IndexBytes, o.Topology.Shards)
 	l.topics, l.retries = partitions.NewTopics(o.witness), semaphore.NewWeighted(retryBytes)
@@ -240,6 +244,9 @@ func (s *shardLog) recover(ctx context.Context) error {
 	cfg.Logger, cfg.Now = s.log, s.now
 	cfg.NextStart = func(start *segment.Start) error { s.fillStart(start); return nil }
 	cfg.OnSealed, cfg.OnSealWritten, cfg.SnapshotUsable = s.sealedNow, s.offerSyncing, s.snapshots.usable
+	cfg.Copier, cfg.Rounds = s.mirror, s.limits.rounds
+	committer := s.task.Start(context.Background(), s.chain.String()+" log")
+	cfg.Yield = func() { wakeup.Yield(committer) }
 	log, err := wal.Open(ctx, s.dir, cfg, nil)
 	if err != nil {
 		return err

@@ -12,13 +12,19 @@ import (
 // a time. That pays while writes are small: at 4 KiB it saves a third of each
 // sync. At 32 KiB it still saves one of four waits for the disk.
 const (
-	// aheadFrom: a segment that stays smaller is not worth it.
-	aheadFrom = 256 << 10
+	// A segment is worth it once it has aheadFrom bytes, or it or the previous one has had aheadWrites small writes.
+	aheadFrom   = 256 << 10
+	aheadWrites = 16
+	// aheadLeast is the first piece of a segment that is still short.
+	aheadLeast = 32 << 10
 	// aheadBytes takes about a millisecond, every 64 writes of 4 KiB.
 	aheadBytes = 256 << 10
 	// aheadRun is the largest write that it pays for.
 	aheadRun = 32 << 10
 )
+
+// zeros is never written to.
+var zeros [aheadBytes]byte
 
 // fillAhead writes zeros behind a write of n bytes that ends at end, if the file
 // ends about there. A crash leaves them, or a part, behind the last frame, where
@@ -26,15 +32,18 @@ const (
 // frames again; an error is one of taking them back.
 func (l *Log) fillAhead(end, n int64) error {
 	t := l.cfg.tune
-	if l.cfg.Preallocate == PreallocateOff || end <= l.filled || end < t.aheadFrom || n > t.aheadRun || end+t.aheadBytes > l.cfg.SegmentBytes {
+	if l.cfg.Preallocate == PreallocateOff || n > t.aheadRun || end+t.aheadBytes > l.cfg.SegmentBytes {
 		return nil
 	}
-	if l.zeros == nil {
-		l.zeros = make([]byte, t.aheadBytes)
+	l.writes++
+	worthIt := end >= t.aheadFrom || l.writes >= aheadWrites || l.wasBusy
+	if end <= l.filled || !worthIt {
+		return nil
 	}
-	_, err := l.file.WriteAt(l.zeros, end)
+	size := min(max(4*end, aheadLeast), t.aheadBytes)
+	_, err := l.file.WriteAt(zeros[:size], end)
 	if err == nil {
-		l.filled = end + t.aheadBytes
+		l.filled = end + size
 		return nil
 	}
 	if terr := l.file.Truncate(end); terr != nil {

@@ -26,3 +26,20 @@ func TestSmallGroupsRarelyGrowTheFile(t *testing.T) {
 	}
 	mustClose(t, l)
 }
+
+func TestAShortBusySegmentRarelyGrowsTheFile(t *testing.T) {
+	fsys := powercut.New()
+	l := fresh(t, fsys)
+	for i, most := range []int{17, 1} { // the second segment profits from the first
+		lengths := map[int]bool{}
+		for range 100 {
+			end := mustPut(t, l, "row")
+			lengths[len(mustRead(t, fsys, segFile(end.Segment)))] = true
+		}
+		if len(lengths) > most {
+			t.Errorf("segment %d had %d lengths, want at most %d", i+1, len(lengths), most)
+		}
+		mustSeal(t, l)
+	}
+	mustClose(t, l)
+}

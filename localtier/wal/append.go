@@ -3,8 +3,10 @@ package wal
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 
+	"github.com/strandline/strandline/internal/streams/namespace"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -14,6 +16,7 @@ import (
 type run struct {
 	opening   *opening // the segment to make first, or nil
 	seal      bool
+	copy      bool // see AppendOptions.Copy
 	uuid      segment.UUID
 	off       int64  // of buf in the segment file
 	buf       []byte // frames back to back
@@ -132,9 +135,25 @@ func (l *Log) appendDigested(b *segment.Batch, d *segment.RowsDigest, packed *se
 	}
 	t, err := l.enqueue(r, buf, mark, segment.KindBatch, segment.Seq(len(b.Rows)))
 	if err == nil && b.Producer != "" {
-		r.producers = append(r.producers, segment.Producer{ID: b.Producer, Sequence: b.Sequence, First: b.First, Last: b.Last()})
+		r.addProducer(segment.Producer{ID: namespace.Entry(b.Producer), Sequence: b.Sequence, First: b.First, Last: b.Last()})
 	}
 	return t, err
+}
+
+// addProducer replaces the previous batch's entry if it is the same one, as for all batches of a request
+// to many streams. The table would keep only the last. The batch's own digest is already listed.
+func (r *runLists) addProducer(p segment.Producer) {
+	last := len(r.producers) - 1
+	if last < 0 || r.producers[last].ID != p.ID {
+		r.producers = append(r.producers, p)
+		return
+	}
+	for i := max(len(r.digests)-2, 0); i < len(r.digests); i++ {
+		if r.digests[i].First == r.producers[last].First {
+			r.digests = slices.Delete(r.digests, i, i+1)
+		}
+	}
+	r.producers[last] = p
 }
 
 const maxDigestFrameBytes = segment.FrameHeaderBytes + 10 + 8 + 10

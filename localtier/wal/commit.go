@@ -33,7 +33,6 @@ func (l *Log) commitLoop() {
 		if !ok {
 			return
 		}
-		l.siblings.group(runs)
 		for i, r := range runs {
 			if err := l.commit(r); err != nil {
 				l.fail(runs[i:], err)
@@ -44,7 +43,7 @@ func (l *Log) commitLoop() {
 }
 
 // take waits for work, and on purpose for more of it within the batch window.
-// It says false once the log closes and nothing is left to write.
+// It returns no runs if a round has committed them, and false once the log closes and nothing is left to write.
 func (l *Log) take() ([]*run, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -63,18 +62,40 @@ func (l *Log) take() ([]*run, bool) {
 	if r := l.queue[0]; r.opening != nil && len(r.marks) > 0 && !r.seal && l.cfg.BatchWindow == 0 && l.frequent {
 		// More frames and the Seal can join the run while its file is being created.
 		l.inflight, r.opening = &run{opening: r.opening, done: make(chan struct{})}, nil
-		return []*run{l.inflight}, true
+		runs := []*run{l.inflight}
+		l.siblings.group(runs)
+		return runs, true
 	}
 	l.awaitDeferred()
+	l.awaitTogether()
+	if l.fitsRound() {
+		l.mu.Unlock()
+		committed := l.cfg.Rounds.commit(l)
+		l.mu.Lock()
+		if committed {
+			return nil, true
+		}
+		l.awaitTogether()
+	}
+	return l.takeQueue(), true
+}
+
+// awaitTogether releases mu while it waits.
+func (l *Log) awaitTogether() {
 	for l.together > 0 {
 		l.work.Wait()
 	}
+}
+
+// takeQueue makes the queued runs the next group. The caller holds mu.
+func (l *Log) takeQueue() []*run {
 	l.calm()
 	runs := l.queue
 	l.queue = nil
 	l.queued.Store(0)
 	l.inflight = runs[len(runs)-1]
-	return runs, true
+	l.siblings.group(runs)
+	return runs
 }
 
 // sealsOften reports whether the last segments were sealed at more than ten per second. The caller holds mu.
@@ -135,35 +156,18 @@ func (l *Log) commit(r *run) error {
 	if err := l.ensureAdopted(); err != nil {
 		return err
 	}
-	l.placeFrames(r)
-	l.next = l.digest
-	aside := l.digestRun(r)
-	end, seal, err := l.writeRun(r)
-	if err == nil {
-		if r.seal && l.cfg.OnSealWritten != nil {
-			l.cfg.OnSealWritten(l.sealedSegment(seal.Seal, end), Ticket{run: r})
-		}
-		// A crash before this line loses the run, which nobody was told of.
-		err = l.syncRun()
-	}
-	if aside != nil {
-		<-aside
-	}
+	f, err := l.write(r)
 	if err != nil {
 		return err
 	}
-	// A crash after it loses only the acknowledgement: the callers ask again.
-	l.digest = l.next
-	if r.seal {
-		hash(&l.digest, seal.frame)
-	}
-	l.advance(r, end)
-	if !r.seal {
-		l.done(r)
-		return nil
-	}
-	return l.finishSegment(r, seal.Seal)
+	f.announce()
+	begin := time.Now()
+	err = l.syncRun()
+	return f.finish(err, time.Since(begin))
 }
+
+// syncRun makes what was written durable.
+func (l *Log) syncRun() error { return syncGroup(l.file, l.siblings.released) }
 
 // digestRun takes the run into next: at once, if it is small or its Seal has to tell the
 // digest; else on another core, and next is whole once aside is closed.
@@ -178,19 +182,6 @@ func (l *Log) digestRun(r *run) (aside <-chan struct{}) {
 		hash(&l.next, r.buf)
 	}()
 	return done
-}
-
-// syncRun makes what was written durable.
-func (l *Log) syncRun() error {
-	begin := time.Now()
-	err := syncGroup(l.file, l.siblings.released)
-	took := time.Since(begin)
-	l.metrics.synced(took)
-	if err != nil {
-		return &failure{op: "fdatasync", path: segmentPath(l.dir, l.durable.start.ID), err: err, final: true}
-	}
-	l.siblings.lastSync = took
-	return nil
 }
 
 // advance moves the durable end over the run.

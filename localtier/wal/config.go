@@ -89,6 +89,12 @@ type Config struct {
 	// OnSealWritten precedes OnSealed, under the same rules. The file is complete, but durable only
 	// once the Ticket's wait has succeeded.
 	OnSealWritten func(SealedSegment, Ticket)
+	// Copier may be nil.
+	Copier Copier
+	// Rounds is shared by the logs of one disk. With nil, each log commits alone.
+	Rounds *Rounds
+	// Yield, if set, lets the simulator order the logs that join a round at the same instant.
+	Yield func()
 
 	tune tuning
 }
@@ -153,6 +159,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	if c.Yield == nil {
+		c.Yield = func() {}
 	}
 	if c.Now == nil {
 		c.Now = time.Now

@@ -25,11 +25,19 @@ type AppendOptions struct {
 	// Delay is for a caller that expects more frames or a Seal. The write may wait that long, so that
 	// they share an fsync. Any other append, a Sync or a Seal ends the delay.
 	Delay time.Duration
+	// Copy announces the frame's write to Config.Copier before its fdatasync.
+	Copy bool
 }
 
 // AppendWith is AppendBatch with options.
 func (l *Log) AppendWith(ctx context.Context, b *segment.Batch, o AppendOptions) (Ticket, error) {
-	return l.appendDelayed(ctx, o.Delay, func() (Ticket, error) { return l.appendDigested(b, o.Digest, o.Packed) })
+	return l.appendDelayed(ctx, o.Delay, func() (Ticket, error) {
+		t, err := l.appendDigested(b, o.Digest, o.Packed)
+		if err == nil && o.Copy {
+			t.run.copy = true
+		}
+		return t, err
+	})
 }
 
 // Together keeps the log from starting a write until queue returns, so that the frames that it

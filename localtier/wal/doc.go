@@ -36,7 +36,9 @@
 //	          adopt.go copies its valid prefix, open.go puts all of it together; witness.go and
 //	          index.go (the sidecars), readonly.go (without the lock)
 //	append    append.go encodes and queues, siblings.go waits, commit.go takes and
-//	          syncs, write.go, ahead.go; poison.go is what a failure leaves;
+//	          syncs, in the steps of flight.go, write.go and ahead.go; rounds.go, round.go and
+//	          syncqueue_*.go commit several logs together; written.go lets a copy
+//	          overlap the sync; poison.go is what a failure leaves;
 //	          fulldisk.go is what works without free space
 //	rotate    rotate.go, a named function a step; spare.go
 //	give up   checkpoint.go, housekeep.go, reclaim.go
@@ -48,7 +50,7 @@
 // # Memory
 //
 // Two segments of bytes not yet flushed at most, the consumers and producers that
-// the segment package bounds, some 100 bytes a sealed segment, and 256 KiB of zeros.
+// the segment package bounds, and some 100 bytes a sealed segment.
 //
 // # Speed
 //

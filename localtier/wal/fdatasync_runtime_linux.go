@@ -4,7 +4,7 @@ package wal
 
 import (
 	"syscall"
-	_ "unsafe" // for go:linkname
+	"unsafe"
 )
 
 // fdatasyncWithoutProcessor must not grow the stack or call the race detector during the call.
@@ -16,6 +16,18 @@ func fdatasyncWithoutProcessor(fd uintptr) syscall.Errno {
 	_, _, errno := syscall.RawSyscall(syscall.SYS_FDATASYNC, fd, 0, 0)
 	exitsyscall()
 	return errno
+}
+
+// awaitEvents fills events, unless it is interrupted. It has the rules of fdatasyncWithoutProcessor.
+//
+//go:nosplit
+//go:norace
+func awaitEvents(queue uintptr, events []aioEvent) (int, syscall.Errno) {
+	n := uintptr(len(events))
+	entersyscallblock()
+	got, _, errno := syscall.RawSyscall6(syscall.SYS_IO_GETEVENTS, queue, n, n, uintptr(unsafe.Pointer(unsafe.SliceData(events))), 0, 0)
+	exitsyscall()
+	return int(got), errno
 }
 
 // The runtime keeps these two functions available to other modules (go.dev/issue/67401).

@@ -67,6 +67,7 @@ type Log struct {
 	lock     io.Closer
 	stopped  chan struct{} // closed when the committer has ended
 	hurry    chan struct{} // cuts a batch window short; capacity 1
+	role     chan role     // from the leader of a round; capacity 1
 	resumed  chan struct{} // the last waiter of a run has left await; capacity 1
 
 	mu         sync.Mutex
@@ -91,6 +92,7 @@ type Log struct {
 	sealed     []SealedSegment
 	carried    carried      // as of durable, for index.json
 	prefix     prefixDigest // of the newest segment's bytes as of durable
+	copied     copiedFile
 	checkpoint Offset
 	hasCheck   bool
 	age        *time.Timer // of head's segment, nil if none runs
@@ -110,14 +112,16 @@ type Log struct {
 	index sync.Mutex // serialises the writers of index.json
 
 	// The open segment's file and the digest of its bytes. Until the committer
-	// starts they belong to Open, then to the committer alone.
-	file     File
-	digest   xxhash.Digest
-	next     xxhash.Digest // with the run that is being made durable
-	filled   int64         // where the file's written blocks end, if behind the frames
-	frequent bool          // sealsOften at the last seal
-	zeros    []byte        // what fillAhead writes
-	siblings siblings
+	// starts they belong to Open, then to the committer, or to the leader of a round that it has joined.
+	file        File
+	digest      xxhash.Digest
+	next        xxhash.Digest // with the run that is being made durable
+	filled      int64         // where the file's written blocks end, if behind the frames
+	frequent    bool          // sealsOften at the last seal
+	siblings    siblings
+	sharedRound bool // its last round had other logs
+	wasBusy     bool // the previous segment had aheadWrites small writes
+	writes      int  // small ones to the open segment; see fillAhead
 	// vouched is the digest that index.json gave of a prefix that Open did not
 	// read; "" if there is none.
 	vouched string

@@ -67,6 +67,7 @@ func openLocked(ctx context.Context, dir string, cfg Config, sink Sink) (*Log, e
 	l := &Log{
 		dir: dir, cfg: cfg, fs: cfg.FS, identity: identity,
 		stopped: make(chan struct{}), hurry: make(chan struct{}, 1), resumed: make(chan struct{}, 1),
+		role: make(chan role, 1),
 		head: r.end, durable: r.end, sealed: r.sealedList(), carried: r.carried,
 		reclaimed: r.side.reclaim, adopting: map[segment.ID]struct{}{}, readers: map[segment.ID]int{},
 	}

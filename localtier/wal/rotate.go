@@ -260,6 +260,7 @@ func (l *Log) dropNext(f File, path string, err error) error {
 // adoptNext makes the new segment the one that frames go into.
 func (l *Log) adoptNext(f File, o *opening) {
 	l.file = f
+	l.wasBusy, l.writes = l.writes >= aheadWrites, 0
 	l.digest.Reset()
 	hash(&l.digest, o.bytes)
 	l.mu.Lock()

@@ -69,7 +69,7 @@ func (s *siblings) learn(filled bool) {
 
 // gather waits for the released producers. mu is held, and let go meanwhile.
 func (l *Log) gather() {
-	if l.cfg.BatchWindow > 0 || l.urgent || l.closing || l.siblings.deferred {
+	if l.cfg.BatchWindow > 0 || l.urgent || l.closing || l.siblings.deferred || l.sharedRound {
 		return
 	}
 	n := l.siblings.target(int(l.queued.Load()))

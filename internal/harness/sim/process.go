@@ -256,7 +256,7 @@ func (p *process) writerOptions(t catalog.Topology) localtier.Options {
 		Config: localtier.Config{
 			WAL: wal.Config{
 				SegmentBytes: segment.MinSegmentBytes, SegmentAge: s.cfg.SegmentAge, BatchWindow: time.Millisecond,
-				Preallocate: s.preallocate(), FS: &processDisk{FS: fsys, p: p}, NewUUID: p.newUUID,
+				Preallocate: s.preallocate(), FS: &processDisk{FS: fsys, p: p}, NewUUID: p.newUUID, Rounds: wal.NewRounds(1),
 			},
 			LeaseTime: s.cfg.Lease, MinFreeDisk: -1,
 			Housekeeping: 7 * time.Second, RetentionEvery: 11 * time.Second, TopologyEvery: 3 * time.Second,

@@ -74,7 +74,7 @@ func (p *process) reshard(ctx context.Context, shards uint32, settle bool) error
 
 // configWithoutDisk is for a command that fences chains.
 func (p *process) configWithoutDisk() localtier.Config {
-	return localtier.Config{WAL: wal.Config{NewUUID: p.newUUID}, LeaseTime: p.sim.cfg.Lease, MinFreeDisk: -1, Jitter: p.jitter}
+	return localtier.Config{WAL: wal.Config{NewUUID: p.newUUID, Rounds: wal.NewRounds(1)}, LeaseTime: p.sim.cfg.Lease, MinFreeDisk: -1, Jitter: p.jitter}
 }
 
 // resharded checks a catalog change made by a reshard.

@@ -187,7 +187,7 @@ func (m *Mark) Renew(ctx context.Context, server lostcommits.Server) error {
 			return nil
 		}
 		if m.seen != session || m.before == 0 {
-			m.seen, m.before = session, m.WAL().State().DurableNext
+			m.seen, m.before = session, m.WAL().State().Next // rows are mirrored before they are durable
 		}
 		olderRowsUnpublished := m.witnessed.Load() && m.shard.ChainRow().NextSeq < m.before
 		if olderRowsUnpublished {

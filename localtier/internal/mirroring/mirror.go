@@ -71,6 +71,8 @@ type Mirror struct {
 	mu        *sync.Mutex
 	progress  func() Progress
 	sent      mirrorEnd
+	written   wal.Offset    // the end of the last frames that the log offered before their fsync
+	unsynced  segment.Seq   // their first row, or 0 once they are durable
 	held      []heldSegment // mirrored and not absorbed, in order
 	wanted    segment.Seq   // the last row that an append has waited for
 	wantedEnd wal.Offset    // the last frame without rows that a caller has waited for
@@ -87,9 +89,6 @@ func New(env *shardenv.Env, shard Shard, o Options) *Mirror {
 		mu: o.ProgressLock, progress: o.Progress,
 	}
 }
-
-// NextLocked returns the seq after the last mirrored row. The progress lock is held.
-func (m *Mirror) NextLocked() segment.Seq { return m.sent.next }
 
 // ChangedLocked returns a channel that is closed at the mirror's next change. The progress lock is held.
 func (m *Mirror) ChangedLocked() <-chan struct{} {

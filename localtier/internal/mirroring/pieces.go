@@ -2,9 +2,7 @@ package mirroring
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 
 	"github.com/strandline/strandline/internal/mirror"
@@ -13,7 +11,7 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// mirrorSpan is the part of a segment file that is durable, but neither mirrored nor absorbed.
+// mirrorSpan is the part of a segment file that is written, but neither mirrored nor absorbed.
 type mirrorSpan struct {
 	mirrortable.Segment
 	from, to int64
@@ -21,7 +19,7 @@ type mirrorSpan struct {
 }
 
 // unmirrored returns everything that a successor lacks, including local rows and earlier
-// segments. It omits unsynced bytes, because a failed write gives their seqs to other rows.
+// segments. Of the unsynced bytes it includes only those that the log has offered.
 func (m *Mirror) unmirrored() (spans []mirrorSpan, size int64) {
 	st := m.WAL().State() // first, so that every earlier segment is in Progress.Sealed or absorbed
 	m.mu.Lock()
@@ -32,7 +30,7 @@ func (m *Mirror) unmirrored() (spans []mirrorSpan, size int64) {
 	return m.spansOf(&st)
 }
 
-// Backlog returns the durable bytes that are neither mirrored nor absorbed.
+// Backlog returns the written bytes that are neither mirrored nor absorbed.
 func (m *Mirror) Backlog() int64 {
 	st := m.WAL().State()
 	m.mu.Lock()
@@ -60,7 +58,11 @@ func (m *Mirror) spansOf(st *wal.State) (spans []mirrorSpan, size int64) {
 		last = seg.ID
 	}
 	if st.Segment == last+1 && st.Durable.Segment == st.Segment {
-		add(mirrortable.Segment{Chain: m.Chain, Term: st.Start.Term, ID: st.Segment, UUID: st.UUID, Prev: st.Start.Prev, Base: st.Start.Base}, st.Durable.Byte)
+		end := st.Durable.Byte
+		if m.written.Segment == st.Segment {
+			end = max(end, m.written.Byte)
+		}
+		add(mirrortable.Segment{Chain: m.Chain, Term: st.Start.Term, ID: st.Segment, UUID: st.UUID, Prev: st.Start.Prev, Base: st.Start.Base}, end)
 	}
 	return spans, size
 }
@@ -73,7 +75,7 @@ func (m *Sender) cutPieces(s *Mirror, spans []mirrorSpan, key *mirror.Key) ([]mi
 	for i, span := range spans {
 		n := span.to - span.from
 		m.raw = slices.Grow(m.raw[:0], int(n))[:n]
-		err := s.readSpan(span, m.raw)
+		err := s.WAL().ReadWritten(span.ID, m.raw, span.from)
 		if err == nil {
 			pieces[i], err = m.sealer.Seal(key, span.Segment, span.from, span.first, m.raw)
 		}
@@ -84,15 +86,6 @@ func (m *Sender) cutPieces(s *Mirror, spans []mirrorSpan, key *mirror.Key) ([]mi
 	}
 	s.load.compressed(raw, stored)
 	return pieces, m.budget.reserve(&s.load, stored)
-}
-
-func (m *Mirror) readSpan(span mirrorSpan, raw []byte) error {
-	file, err := m.WAL().OpenSegment(span.ID)
-	if err != nil {
-		return err
-	}
-	_, err = io.ReadFull(io.NewSectionReader(file, span.from, int64(len(raw))), raw)
-	return errors.Join(err, file.Close())
 }
 
 // mirrored records a piece that the catalog has.

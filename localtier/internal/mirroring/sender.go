@@ -49,7 +49,7 @@ type SenderOptions struct {
 }
 
 // Sender copies the unpublished bytes of all of a writer's shards to the catalog. One commit
-// is in flight at a time, and whatever becomes durable meanwhile forms the next.
+// is in flight at a time, and whatever is written meanwhile forms the next.
 type Sender struct {
 	SenderOptions
 	budget *mirrorBudget
@@ -160,14 +160,17 @@ func (m *Sender) warn(message, key string, cause error) {
 
 // attempted queues the shard again if an append still waits for it.
 func (m *Mirror) attempted(err error) {
-	m.change(func() {
-		wantsRow := m.wanted >= max(m.sent.next, m.progress().NextSeq)
-		m.queued = m.gateOpen() && (wantsRow || m.wantsFrame())
-		m.failed = err != nil && m.queued
-		if m.queued {
-			m.sender.enqueue(m)
-		}
-	})
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	wantsRow := m.wanted >= max(m.sent.next, m.progress().NextSeq)
+	m.queued = m.gateOpen() && (wantsRow || m.wantsFrame())
+	m.failed = err != nil && m.queued
+	if m.queued {
+		m.sender.enqueue(m)
+	}
+	if m.failed {
+		m.notify()
+	}
 }
 
 // send makes one commit, and reports whether a shard has to try again shortly.

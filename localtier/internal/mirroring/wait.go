@@ -97,7 +97,7 @@ func (m *Mirror) request(end wal.Offset, row segment.Seq) mirrorState {
 	defer m.mu.Unlock()
 	p := m.progress()
 	lacksFrame := end.Byte > 0 && precedes(m.sent.offset, end)
-	published, mirrored := p.Absorbed >= end.Segment, m.sent.next > row && !lacksFrame
+	published, mirrored := p.Absorbed >= end.Segment, m.NextLocked() > row && !lacksFrame
 	if published || mirrored {
 		return mirrorState{done: true}
 	}
@@ -107,11 +107,19 @@ func (m *Mirror) request(end wal.Offset, row segment.Seq) mirrorState {
 	}
 	open := m.gateOpen()
 	unregistered := row >= p.NextSeq // the chain row advances just before p.Absorbed
-	if open && !m.queued && unregistered {
+	unsent := row >= m.sent.next || lacksFrame
+	if open && unregistered && unsent {
+		m.queue()
+	}
+	return mirrorState{stopped: p.Stopped, unavailable: !open || m.failed, mirrorChanged: m.ChangedLocked(), chainChanged: p.Changed}
+}
+
+// queue makes the sender look at the shard. The progress lock is held.
+func (m *Mirror) queue() {
+	if !m.queued {
 		m.queued = true
 		m.sender.enqueue(m)
 	}
-	return mirrorState{stopped: p.Stopped, unavailable: !open || m.failed, mirrorChanged: m.ChangedLocked(), chainChanged: p.Changed}
 }
 
 func precedes(a, b wal.Offset) bool {
@@ -137,6 +145,11 @@ func (m *Mirror) change(f func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	f()
+	m.notify()
+}
+
+// notify needs the progress lock.
+func (m *Mirror) notify() {
 	if m.changed != nil {
 		close(m.changed)
 		m.changed = nil
