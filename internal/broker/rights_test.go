@@ -92,6 +92,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"AckConsumer":    {SpansStreams, access.Read, func(s *Session) error { return sitetest.ErrOf(s.AckConsumer(ctx, ref, "c", Position{})) }},
 		"RemoveConsumer": {SpansStreams, access.Admin, func(s *Session) error { return s.RemoveConsumer(ctx, ref, "c") }},
 		"Status":         {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.Status(ctx, StatusQuery{})) }},
+		"LimitedCallers": {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.LimitedCallers()) }},
 		"OwnEntry":       {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.OwnEntry()) }},
 		"OwnShards":      {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.OwnShards()) }},
 		"Explain":        {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.Explain(ctx, Question{})) }},

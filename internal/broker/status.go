@@ -98,6 +98,8 @@ type WriterProbe interface {
 	Liveness(ctx context.Context, address string) (health.Liveness, error)
 	// Entry returns the zero value for a writer that is too old to have a Kafka entry.
 	Entry(ctx context.Context, address string, c Caller) (health.KafkaEntry, error)
+	// Limited returns the writer's Session.LimitedCallers.
+	Limited(ctx context.Context, address string, c Caller) ([]access.LimitedCaller, error)
 }
 
 // StatusQuery selects the costly parts of a status.
@@ -154,6 +156,7 @@ func (s *Session) Status(ctx context.Context, q StatusQuery) (*health.Report, er
 		return nil, err
 	}
 	st.AddLiveness(measured, alive)
+	s.addLimited(ctx, st, measured.Address)
 	report, err := s.opts.Process.Report(standby.Unconfirmed(ctx), st, notReady)
 	if err == nil && report.Incomplete != nil && !q.Partial {
 		return nil, fmt.Errorf("%w: %s", catalog.ErrUnavailable, report.Problems[0].What)

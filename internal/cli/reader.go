@@ -140,7 +140,7 @@ func (s *readService) run(ctx context.Context) (err error) {
 	}
 	if s.tier.watch != nil {
 		src := s.tier.watched()
-		src.Ready = s.pulse.ready
+		src.Ready, src.Callers = s.pulse.ready, s.broker.Accounts().Usage
 		s.tier.watch.Watch(src)
 	}
 	if err := s.firstEpoch(ctx); err != nil {

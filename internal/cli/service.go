@@ -164,6 +164,7 @@ func (s *service) show(in *logs) {
 	if s.tier.watch != nil {
 		src := s.watched()
 		src.OTLP, src.Lag, src.Topics = in.Counts, s.stack.Lag.Metrics, s.stack.Topics.Metrics
+		src.Callers = s.broker.Accounts().Usage
 		if s.kafka != nil {
 			src.Kafka, src.Hops, src.Links = s.kafka.Stats, s.relay.Stats, s.relay.Links().Stats
 		}

@@ -61,6 +61,9 @@ func (a *diagnoseCommands) statusCommand() *cobra.Command {
 func (a *diagnoseCommands) printStatus(report *health.Report, verbose bool) error {
 	st := report.Status
 	fmt.Fprint(a.out, printable.Text(report.Verdict()))
+	for _, c := range st.LimitedCallers {
+		fmt.Fprintln(a.out, printable.Name(c.What))
+	}
 	if st.Incomplete != nil {
 		return cmp.Or(a.section(latencyLines(st)), a.section(memberLines(st)))
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/server/health"
 )
 
@@ -33,26 +34,38 @@ func (s *service) entryStatus(address string) health.KafkaEntry {
 	return e
 }
 
-func (p writerProbe) Entry(ctx context.Context, address string, caller broker.Caller) (e health.KafkaEntry, _ error) {
+func (p writerProbe) Entry(ctx context.Context, address string, caller broker.Caller) (health.KafkaEntry, error) {
+	return queryWriter[health.KafkaEntry](ctx, p, address, "/v1/entry", caller)
+}
+
+func (p writerProbe) Limited(ctx context.Context, address string, caller broker.Caller) ([]access.LimitedCaller, error) {
+	return queryWriter[[]access.LimitedCaller](ctx, p, address, "/v1/limited", caller)
+}
+
+func queryWriter[T any](ctx context.Context, p writerProbe, address, path string, caller broker.Caller) (got T, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(address, "/")+"/v1/entry", http.NoBody)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(address, "/")+path, http.NoBody)
 	if err != nil {
-		return e, err
+		return got, err
 	}
 	if caller.Token != "" {
 		req.Header.Set("Authorization", "Bearer "+caller.Token)
 	}
 	resp, err := p.transport.RoundTrip(req)
 	if err != nil {
-		return e, err
+		return got, err
 	}
 	defer func() { _ = resp.Body.Close() }()
 	if resp.StatusCode != http.StatusOK {
-		return e, fmt.Errorf("GET /v1/entry returned status %d", resp.StatusCode)
+		err := fmt.Errorf("GET %s returned status %d", path, resp.StatusCode)
+		if resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden {
+			return got, health.TokenError{Cause: err}
+		}
+		return got, err
 	}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, maxEntryStatusBytes)).Decode(&e); err != nil {
-		return e, fmt.Errorf("read the response to GET /v1/entry: %w", err)
+	if err := json.NewDecoder(io.LimitReader(resp.Body, maxEntryStatusBytes)).Decode(&got); err != nil {
+		return got, fmt.Errorf("read the response to GET %s: %w", path, err)
 	}
-	return e, nil
+	return got, nil
 }

@@ -38,6 +38,8 @@ type tokenFlags struct {
 	scopes, expires  string
 	streams, cursors []string
 	readStreams      []string
+
+	appendRate, maxReads string
 }
 
 func (f *tokenFlags) register(fs *pflag.FlagSet) {
@@ -47,11 +49,30 @@ func (f *tokenFlags) register(fs *pflag.FlagSet) {
 	fs.StringSliceVar(&f.readStreams, "read-streams", nil, "besides --streams, allow only reading of the streams that start with one of these comma-separated `prefixes`")
 	fs.StringSliceVar(&f.cursors, "cursors", nil, "allow only the stream cursors that start with one of these comma-separated `prefixes`")
 	fs.StringVar(&f.expires, "expires", "", "how long the token is valid, such as 90d, or the time at which it expires (default never)")
+	fs.StringVar(&f.appendRate, "append-rate", "", "limit appends to this `size` per second on each server, such as 2MiB (default unlimited)")
+	fs.StringVar(&f.maxReads, "max-reads", "", "limit the reads, follows and pulls in flight to this `number` on each server (default unlimited)")
+}
+
+func (f *tokenFlags) quota() (q access.Quota, err error) {
+	if f.appendRate != "" || f.set.Changed("append-rate") {
+		if q.AppendRate, err = access.ParseAppendRate(f.appendRate); err != nil {
+			return q, fmt.Errorf("--append-rate %q: %w; omit the flag for no limit", f.appendRate, err)
+		}
+	}
+	if f.maxReads != "" || f.set.Changed("max-reads") {
+		if q.MaxReads, err = access.ParseMaxReads(f.maxReads); err != nil {
+			return q, fmt.Errorf("--max-reads %q: %w; omit the flag for no limit", f.maxReads, err)
+		}
+	}
+	return q, nil
 }
 
 func (f *tokenFlags) entry(name, token string) (access.Entry, error) {
 	e, err := access.NewEntry(name, f.scopes, token)
 	if err != nil {
+		return e, err
+	}
+	if e.Quota, err = f.quota(); err != nil {
 		return e, err
 	}
 	if e.Streams, err = f.prefixes("streams", f.streams); err != nil {
@@ -98,9 +119,10 @@ func (a *configureCommands) tokenNewCommand() *cobra.Command {
 		Short: "Generate a token and its token file entry",
 		Long: "The first line is the token: save it in the client's --token-from file. Add the second line to each server's " +
 			"--token-file. The token is not stored and cannot be shown again.\n\n" +
-			"With limits, an expiry or the view scope, the second line starts with #!v2 or #!v3. Keep that mark: it makes older servers ignore the token.",
+			"With limits, an expiry or the view scope, the second line starts with #!v2, #!v3 or #!v4. Keep that mark: it makes older servers ignore the token.",
 		Example: "  strandline token new dashboard --scopes view\n" +
-			"  strandline token new billing --scopes append,read --streams billing/ --cursors billing- --expires 90d",
+			"  strandline token new billing --scopes append,read --streams billing/ --cursors billing- --expires 90d\n" +
+			"  strandline token new backfill --scopes append,read --append-rate 2MiB --max-reads 16",
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			return a.sayToken(args[0], &f, access.NewToken(), true)
@@ -166,7 +188,8 @@ func (a *configureCommands) sayToken(name string, f *tokenFlags, token string, i
 	out := struct {
 		Token string `json:"token,omitempty"`
 		Line  string `json:"line"`
-	}{Line: entry.Line()}
+		access.Quota
+	}{Line: entry.Line(), Quota: entry.Quota}
 	if isNew {
 		out.Token = token
 	}

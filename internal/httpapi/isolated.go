@@ -14,7 +14,7 @@ import (
 const catalogHeader = "Strandline-Has-Catalog"
 
 // diagnosticPatterns describe this process, so no other writer can serve them.
-var diagnosticPatterns = []string{"/healthz", "/readyz", "/metrics", "/v1/status", "/v1/shards", "/v1/entry", "/v1/openapi.json", "/v1/openapi.yaml"}
+var diagnosticPatterns = []string{"/healthz", "/readyz", "/metrics", "/v1/status", "/v1/shards", "/v1/entry", "/v1/limited", "/v1/openapi.json", "/v1/openapi.yaml"}
 
 // HasCatalog reports whether another writer responds and reaches the catalog. An older release never does.
 func (p *Remote) HasCatalog(ctx context.Context, address string) bool {

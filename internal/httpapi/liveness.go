@@ -11,6 +11,9 @@ import (
 // token, so a status can check the last known address of a writer without sending a secret there.
 const dependenciesHeader = "Strandline-Dependencies"
 
+// limitingHeader in the same response makes a status request /v1/limited.
+const limitingHeader = "Strandline-Limiting"
+
 func setDependencies(h http.Header, d health.Dependencies) {
 	if value, err := json.Marshal(d); err == nil {
 		h.Set(dependenciesHeader, string(value))
@@ -23,5 +26,5 @@ func LivenessOf(h http.Header) health.Liveness {
 	if json.Unmarshal([]byte(h.Get(dependenciesHeader)), &d) != nil {
 		d = health.Dependencies{} // an older release sends none
 	}
-	return health.Liveness{Run: h.Get(runHeader), Dependencies: d}
+	return health.Liveness{Run: h.Get(runHeader), Dependencies: d, Limiting: h.Get(limitingHeader) != ""}
 }

@@ -896,6 +896,29 @@ paths:
           content:
             application/json: {schema: {type: object}}
         default: {$ref: "#/components/responses/problem"}
+  /v1/limited:
+    get:
+      operationId: listLimitedCallers
+      x-scope: view
+      x-kind: global
+      summary: List the tokens and users that this server has limited in the last minute
+      responses:
+        "200":
+          description: Up to 200 callers, sorted by name. The status has those of all writers in limited_callers.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  type: object
+                  required: [caller, reasons]
+                  properties:
+                    caller: {type: string}
+                    reasons: {type: array, items: {type: string, enum: [append-rate, max-reads, requests, reads, follows, memory, mirror]}}
+                    append_rate: {type: integer, description: The token's limit in bytes per second.}
+                    max_reads: {type: integer}
+        default: {$ref: "#/components/responses/problem"}
   /v1/shards:
     get:
       operationId: listShards

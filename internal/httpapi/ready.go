@@ -38,6 +38,9 @@ func (s *server) alive(w http.ResponseWriter, r *http.Request) {
 	if s.Isolation.HasCatalog() {
 		w.Header().Set(catalogHeader, "true")
 	}
+	if len(s.Broker.Accounts().Limited()) > 0 {
+		w.Header().Set(limitingHeader, "true")
+	}
 	setDependencies(w.Header(), s.Broker.Dependencies())
 	reply(w, http.StatusOK, map[string]string{"status": "alive"})
 }

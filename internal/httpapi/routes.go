@@ -122,6 +122,7 @@ func (s *server) table() []route {
 		global(managed(unary("DELETE", "/v1/transactions", ScopeAdmin, replying(s, s.abortTransaction), "id", "number"))),
 		global(managed(unary("GET", "/v1/users", ScopeAdmin, replying(s, s.listUsers)))),
 		global(unary("GET", "/v1/entry", ScopeRead, replying(s, s.kafkaEntry))),
+		global(unary("GET", "/v1/limited", ScopeRead, replying(s, s.limitedCallers))),
 		global(unary("GET", "/v1/shards", ScopeRead, replying(s, s.served))),
 		global(rows("GET", shardPattern+"/rows", s.onShard(s.shardRows), "from", "after", "to", "since", "until", "format", "limit", "follow", "epoch", "published")),
 		global(onShard("GET", shardPattern+"/consumers", ScopeRead, s.listConsumers)),

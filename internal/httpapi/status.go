@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/server/health"
 )
 
@@ -26,6 +27,10 @@ func (s *server) served(w http.ResponseWriter, r *http.Request) ([]health.Shard,
 
 func (s *server) kafkaEntry(w http.ResponseWriter, r *http.Request) (health.KafkaEntry, error) {
 	return s.session(w, r).OwnEntry()
+}
+
+func (s *server) limitedCallers(w http.ResponseWriter, r *http.Request) ([]access.LimitedCaller, error) {
+	return s.session(w, r).LimitedCallers()
 }
 
 // namingDeployment sets DeploymentHeader, also for a token that can delete but not read.

@@ -55,6 +55,8 @@ function health(status, servers) {
       status.current.some((chain) => !chain.local) && [" Writers that were not queried are judged by their leases; ", code("strandline status"), " queries them."]));
 }
 
+const limitedCallers = ({ limited_callers: callers }) => (callers ? card("Limited callers", list(callers.map((c) => c.what))) : null);
+
 // An incomplete status has no promise.
 function durability({ promise }) {
   if (!promise) return null;
@@ -214,7 +216,7 @@ export function overview(page, role) {
     patch(figuresBox, figures(status, ingest, pending));
     patch(promiseBox, [kafkaSummary(status, role), durability(status), offsetGaps(status)]);
     patch(writersBox, [writers(status), latencies(status)]);
-    return [health(status, servers), firstRow(status)];
+    return [health(status, servers), limitedCallers(status), firstRow(status)];
   });
   const live = page.poll(async () => {
     const { live_bytes: size, dollars_per_gib_month: price } = await page.api.json("v1/storage");

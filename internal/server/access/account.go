@@ -98,9 +98,8 @@ func (a *Account) NoteLimited(r Resource) {
 const LimitedWindow = time.Minute
 
 func (a *Account) limitedBy() (out []string) {
-	now := a.now()
 	for r := range Resource(resources) {
-		if at := a.limitedAt[r].Load(); at != 0 && now-at < int64(LimitedWindow) {
+		if at := a.limitedAt[r].Load(); at != 0 && a.now()-at < int64(LimitedWindow) {
 			out = append(out, r.String())
 		}
 	}

@@ -157,14 +157,12 @@ func (a *Account) shownName() string { return printable.Name(a.name[:min(len(a.n
 // LimitedCaller is a caller that a server has refused or held back within LimitedWindow.
 type LimitedCaller struct {
 	Caller string `json:"caller"`
-	// Server is the address of that server, if it has one.
-	Server string `json:"server,omitempty"`
 	// Reasons are names of resources.
 	Reasons []string `json:"reasons"`
 	Quota
 }
 
-// Limited returns up to MaxCountedCallers of them, sorted by name, and without Server.
+// Limited returns up to MaxCountedCallers of them, sorted by name.
 func (s *Accounts) Limited() []LimitedCaller {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

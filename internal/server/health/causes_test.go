@@ -39,7 +39,9 @@ func judged(t *testing.T, st *Status) *Report {
 func TestTheCauseComesFirstAndOnlyStoppedWritersAreRestarted(t *testing.T) {
 	t.Parallel()
 	fast, slow := Dependencies{CatalogSeconds: 0.001, BucketSeconds: 0.03}, Dependencies{CatalogSeconds: 0.3}
-	both := func(a, b Dependencies) map[string]Liveness { return map[string]Liveness{"a": {"a", a}, "b": {"b", b}} }
+	both := func(a, b Dependencies) map[string]Liveness {
+		return map[string]Liveness{"a": {Run: "a", Dependencies: a}, "b": {Run: "b", Dependencies: b}}
+	}
 	for name, c := range map[string]struct {
 		own     Dependencies
 		alive   map[string]Liveness
@@ -54,7 +56,7 @@ func TestTheCauseComesFirstAndOnlyStoppedWritersAreRestarted(t *testing.T) {
 		"another role's commits": {fast, both(slow, Dependencies{CatalogLacks: latency.NoStandby}), "synchronous standby", 0},
 		"older writers":          {slow, both(Dependencies{}, Dependencies{}), "database is slow:", 0},
 		"writers out of reach":   {slow, nil, "database is slow:", 0},
-		"one is dead":            {fast, map[string]Liveness{"a": {"a", slow}}, "database is slow:", 1},
+		"one is dead":            {fast, map[string]Liveness{"a": {Run: "a", Dependencies: slow}}, "database is slow:", 1},
 	} {
 		st := lapsed()
 		st.Unregistered = []string{"slot"}
@@ -115,7 +117,7 @@ func TestRunningWriterWithoutHeartbeatsOrShardsIsReported(t *testing.T) {
 		if !slices.Contains(st.WriterAddresses(), "cut-off") {
 			t.Fatal("the writer is not queried")
 		}
-		st.AddLiveness(Dependencies{}, map[string]Liveness{"a": {"a", Dependencies{CatalogSeconds: 0.001}}, "cut-off": {run, Dependencies{CatalogSeconds: 97}}})
+		st.AddLiveness(Dependencies{}, map[string]Liveness{"a": {Run: "a", Dependencies: Dependencies{CatalogSeconds: 0.001}}, "cut-off": {Run: run, Dependencies: Dependencies{CatalogSeconds: 97}}})
 		if verdict := judged(t, st).Verdict(); strings.Count(verdict, "cut-off") != want || strings.Contains(verdict, "per round trip") {
 			t.Errorf("%s process: %s", run, verdict)
 		}

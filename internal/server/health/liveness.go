@@ -15,6 +15,8 @@ type Liveness struct {
 	// Run identifies the process of an automatic writer.
 	Run          string
 	Dependencies Dependencies
+	// Limiting means that it has a limited caller, whose name needs a token.
+	Limiting bool
 }
 
 // WriterAddresses returns where writers may be running, even if their heartbeats and leases have lapsed.

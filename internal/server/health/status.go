@@ -75,6 +75,8 @@ type Status struct {
 	Stranded []stranded.Failover `json:"stranded,omitempty"`
 	// ForcedDeletes are the shards in which a writer has yet to complete a forced delete of an older release.
 	ForcedDeletes []segment.Shard `json:"forced_deletes,omitempty"`
+	// LimitedCallers are those of this process and of the writers that were queried.
+	LimitedCallers []LimitedCaller `json:"limited_callers,omitempty"`
 	// Stalls are the shards and background jobs that are making no progress.
 	Stalls []Stall `json:"stalls,omitempty"`
 	// Shards as their writers see them, each asked over HTTP: those that answered.

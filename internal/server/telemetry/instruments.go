@@ -141,6 +141,9 @@ func (p *Provider) observe(ctx context.Context, o metric.Observer) error {
 	if src.Topics != nil {
 		observeTopics(s, src.Topics())
 	}
+	if src.Callers != nil {
+		observeCallers(s, src.Callers())
+	}
 	if src.Lag != nil {
 		observeLag(s, src.Lag())
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/internal/otlp"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/internal/recovery/stranded"
+	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/server/lag"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
@@ -41,6 +42,8 @@ type Sources struct {
 	Links func() relay.Stats
 	// Topics is this writer's share of each topic's traffic and size.
 	Topics func() topics.Metrics
+	// Callers is what each token and user has used of this server.
+	Callers func() []access.Usage
 	// Lag is the latest sample, or nil.
 	Lag func() *lag.Metrics
 	// RewritingHeld is why the auditor rewrites nothing for want of room; "": it does.

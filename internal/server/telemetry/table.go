@@ -67,7 +67,7 @@ const (
 // Table is every metric of this project, in the order of the documents. Go's and the
 // process's own (go_*, process_*) come with it from client_golang.
 func Table() []Group {
-	return slices.Concat(ownTable(), writerTable(), topicTable(), lagTable(), dutyTable(), outsideTable())
+	return slices.Concat(ownTable(), callerTable(), writerTable(), topicTable(), lagTable(), dutyTable(), outsideTable())
 }
 
 // Lookup finds a metric by name.
