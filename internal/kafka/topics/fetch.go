@@ -250,7 +250,7 @@ func (f *fetch) read(ctx context.Context, p *fetchPart) error {
 			return nil
 		}
 	}
-	crowded, refused := f.detached.count() == maxDetached, p.open.refused.Load()
+	crowded, refused := !f.detached.slots.HasRoom(f.caller.Account(), 1), p.open.refused.Load()
 	if running || crowded && (refused != nil && *refused == p.offset || loaded && !v.endsOnDisk(ctx, p.open.log)) {
 		f.delayed = true
 		return nil

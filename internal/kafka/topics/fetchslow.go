@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -23,7 +24,7 @@ const (
 	hastyPatience = 20 * time.Millisecond
 	// readTime limits a read that no request waits for.
 	readTime = 30 * time.Second
-	// maxDetached bounds the running reads, and separately the finished ones. It leaves half of the
+	// maxDetached bounds one caller's running reads, and separately the finished ones. It leaves half of the
 	// broker's reads to others.
 	maxDetached = 64
 	// maxBuffered bounds their records together. Each read may keep one record beyond it.
@@ -129,9 +130,10 @@ func (b *backgroundRead) collect(ctx context.Context, p *fetchPart) (ok bool, _ 
 type detachedReads struct {
 	buffered atomic.Int64
 
+	slots *memlimit.Pool // of those that are running
+
 	mu      sync.Mutex
 	reads   []*backgroundRead // the oldest is first
-	running int
 	changed chan struct{}
 }
 
@@ -152,14 +154,14 @@ func (d *detachedReads) detach(b *backgroundRead) readOutcome {
 	if b.from, b.part = b.part.offset, nil; b.finished() {
 		return readFinished
 	}
-	if d.running == maxDetached {
+	if !d.slots.TryAcquire(b.account, 1) {
 		b.cancel()
 		return readCancelled
 	}
-	if len(d.reads) == 2*maxDetached {
+	if len(d.reads) >= maxDetached+max(d.count(), maxDetached) {
 		d.remove(d.reads[slices.IndexFunc(d.reads, (*backgroundRead).finished)])
 	}
-	d.reads, d.running = append(d.reads, b), d.running+1
+	d.reads = append(d.reads, b)
 	b.expiry = time.AfterFunc(readTime+openReadIdle, func() { d.take(func(other *backgroundRead) bool { return other == b }) })
 	return readDetached
 }
@@ -171,7 +173,7 @@ func (d *detachedReads) finish(b *backgroundRead) {
 	if close(b.done); b.expiry == nil {
 		return
 	}
-	d.running--
+	d.slots.Release(b.account, 1)
 	d.wakeFetches()
 }
 
@@ -209,11 +211,7 @@ func (d *detachedReads) remove(b *backgroundRead) {
 }
 
 // count returns how many are running.
-func (d *detachedReads) count() int {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.running
-}
+func (d *detachedReads) count() int { return int(d.slots.Used()) }
 
 // nextFinish is closed when a detached read or a download finishes.
 func (d *detachedReads) nextFinish() <-chan struct{} {

@@ -199,3 +199,21 @@ func TestLargestTimeAndStartAfterATakeover(t *testing.T) {
 		}
 	})
 }
+
+func TestDetachedReadsOfOneCallerLeaveRoomForAnother(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w, req, _ := x.coldAndHot(1)
+		if !w.detached.slots.TryAcquire(w.broker.Accounts().Named("User:heavy"), maxDetached) {
+			t.Fatal("the slots are not free")
+		}
+		x.GetDelay.Store(int64(3 * readPatience))
+		records := 0
+		for range 20 {
+			records += w.poll(&req)
+			time.Sleep(time.Second)
+		}
+		if records != 3 {
+			t.Errorf("%d records from the bucket", records)
+		}
+	})
+}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/server/memlimit"
 )
 
 // Service serves the topics of one process. It is safe for concurrent use. Its own methods check no
@@ -60,6 +62,7 @@ func New(b *broker.Broker) *Service {
 	s := &Service{broker: b, partitions: map[Partition]*partition{}, deleting: map[string]bool{}}
 	s.lookups, s.startRefreshes = semaphore.NewWeighted(maxLookups), semaphore.NewWeighted(maxStartRefreshes)
 	s.liveChecks.turn, s.plans = semaphore.NewWeighted(1), semaphore.NewWeighted(plansAtOnce)
+	s.detached.slots = memlimit.NewSlots(maxDetached, access.Reads)
 	s.prefetchChecks = semaphore.NewWeighted(1)
 	s.prefetches = newPrefetches(min(b.Options().Reads.WithDefaults().TotalBytes/2, maxPrefetched))
 	s.claiming, s.recheck.turn = semaphore.NewWeighted(1), semaphore.NewWeighted(1)

@@ -118,12 +118,17 @@ func (p *Pool) noteHeavyCallers() {
 	}
 }
 
+// admits decides about a demand that does not wait.
+func (p *Pool) admits(d demand, s standing) bool {
+	onlyRequest := s.held == d.own
+	return p.fits(d, s) && p.mayOvertake(d, s) && (onlyRequest || !p.claimed(s))
+}
+
 func (p *Pool) try(d demand) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.standingOf(d)
-	onlyRequest := s.held == d.own
-	if p.fits(d, s) && p.mayOvertake(d, s) && (onlyRequest || !p.claimed(s)) {
+	if p.admits(d, s) {
 		p.grant(d, s)
 		return true
 	}
@@ -180,6 +185,14 @@ func (p *Pool) Light(by *access.Account, own, n int64) bool {
 	defer p.mu.Unlock()
 	s := p.standingOf(demand{by, own, n})
 	return s.light || s.held == own
+}
+
+// HasRoom reports whether a caller could take n units now.
+func (p *Pool) HasRoom(by *access.Account, n int64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	d := demand{by: by, n: n}
+	return p.admits(d, p.standingOf(d))
 }
 
 // Used returns the units that all callers hold.
