@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/localtier"
 )
@@ -49,11 +50,19 @@ func (a *app) clientConfig(caller *callerFlags) (client.Config, error) {
 	return client.Config{
 		HTTP: &http.Client{Transport: unsent{hintTransport{me.transport(t), a.hint}}}, Token: me.token, Patience: commandPatience,
 		OnRetry: func(op string, err error) {
+			if isOverQuota(err) && a.warnedOverQuota.Swap(true) {
+				return // a long command waits for its token's limit after every batch
+			}
 			fmt.Fprintf(a.err, "%sstrandline: %s: retrying: %s\n", clear, op, printable.Text(err.Error()))
 		},
 		PartitionTxn:      httpapi.ExplicitTxn,
 		OnOpenTransaction: func(string) { a.warnIncomplete(errStoppedAtTransaction) },
 	}, nil
+}
+
+func isOverQuota(err error) bool {
+	p, ok := errors.AsType[*client.Problem](err)
+	return ok && p.Code == broker.CodeOverQuota
 }
 
 var errStoppedAtTransaction = errors.New("the read stopped at an open Kafka transaction; retry when it has ended, or see strandline transactions list")

@@ -37,6 +37,7 @@ type app struct {
 
 	defaultServer    bool   // see chooseServer
 	unusableServer   string // see chooseServer
+	warnedOverQuota  atomic.Bool
 	warnedIncomplete atomic.Bool
 	hint             *topicHint // may be nil
 

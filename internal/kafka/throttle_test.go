@@ -19,7 +19,7 @@ func TestProducerOverItsRateIsThrottled(t *testing.T) {
 	first.login(token)
 	second.login(token)
 	first.createTopic("t")
-	req := produceOf("t", 1, valueBatch(strings.Repeat("v", 100_000)))
+	req := produceOf("t", -1, valueBatch(strings.Repeat("v", 100_000)))
 	resp := roundTrip[*kmsg.ProduceResponse](first, req)
 	if code := resp.Topics[0].Partitions[0].ErrorCode; code != codeNone || resp.ThrottleMillis < 9_000_000 {
 		t.Fatalf("a batch far above one second's allowance: code %d, throttled for %d ms", code, resp.ThrottleMillis)

@@ -27,6 +27,7 @@ import (
 	"github.com/strandline/strandline/internal/objcache/instance"
 	"github.com/strandline/strandline/internal/otlp"
 	"github.com/strandline/strandline/internal/recovery/stranded"
+	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/server/lag"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
@@ -159,6 +160,9 @@ func everything(t *testing.T, now time.Time) Sources {
 		{Chain: segment.Chain{Epoch: 1, Shard: 4}, AbsorbedEnd: 2, Rewritten: 2, Condemned: 2, Trimmed: 2, Closed: true},
 	}
 	return Sources{
+		Callers: func() []access.Usage {
+			return []access.Usage{{Caller: "team", Requests: 2, AppendedBytes: 3, Refusals: map[access.Resource]int64{access.AppendRate: 1}}}
+		},
 		Topics: func() topics.Metrics {
 			return topics.Metrics{Traffic: map[string]topics.Traffic{"t": {BytesIn: 3, BytesOut: 4}}, Sizes: map[string]int64{"t": 5}}
 		},
