@@ -29,6 +29,7 @@
 //	s3streams.go  many streams
 //	s3backup*.go  backup and restore, compared with s5cmd
 //	s3peer.go     SlateDB, run by tools/bench/slatedb/peer.js
+//	peer*.go      other stream servers: the comparisons, their loads, protocols and processes
 //
 // With the argument kafka it runs Kafka's Java client against Apache Kafka and Strandline in
 // alternating rounds. This is `make bench-kafka`:

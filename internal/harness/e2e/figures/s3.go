@@ -36,7 +36,9 @@ const (
 	largeBackup    = "backup-100k"
 )
 
-func (s scenario) onRequest() bool { return s.name == millionStreams || s.hasLongTimeout() }
+func (s scenario) onRequest() bool {
+	return s.name == millionStreams || s.hasLongTimeout() || strings.HasPrefix(s.name, peerScenarios)
+}
 
 func (s scenario) hasLongTimeout() bool { return s.name == churnedStreams || s.name == largeBackup }
 
@@ -104,6 +106,12 @@ func scenarios() []scenario {
 		{"slatedb-latency", 1, peerLatency},
 		{"slatedb-small", 1, peerBulk(smallRow, 50_000)},
 		{"slatedb-large", 1, peerBulk(64<<10, 4000)},
+		{"peer-client", 4, against((*deployment).startRedis, clientAppends)},
+		{"peer-http", 4, against((*deployment).startElectric, httpAppends)},
+		{"peer-follow", 4, against((*deployment).startElectric, busyFollower)},
+		{"peer-read", 4, against((*deployment).startElectric, streamReads)},
+		{"peer-shards", 4, onDisk(nil, manyShards)},
+		{"peer-shared", 1, onDisk(nil, sharedAppendsBesideS2)},
 	}
 }
 
@@ -150,7 +158,7 @@ type s3Bench struct {
 func runS3(ctx context.Context, args []string) (err error) {
 	b := &s3Bench{profile: faultproxy.S3Profile(), out: os.Stdout}
 	fs := flag.NewFlagSet("figures s3", flag.ExitOnError)
-	list := fs.String("rows", "", "comma-separated names or patterns (default: all but "+millionStreams+", "+churnedStreams+" and "+largeBackup+"): "+fmt.Sprint(scenarios()))
+	list := fs.String("rows", "", "comma-separated names or patterns (default: all but "+millionStreams+", "+churnedStreams+", "+largeBackup+" and "+peerScenarios+"*): "+fmt.Sprint(scenarios()))
 	dir := fs.String("dir", os.TempDir(), "directory for buckets, catalogs and writers; the mirror scenarios keep only the bucket there, and the rest in TMPDIR")
 	fs.StringVar(&b.binary, "binary", "bin/strandline", "the binary to measure")
 	fs.Float64Var(&b.scale, "scale", 1, "factor on sizes and durations; the targets apply at 1")

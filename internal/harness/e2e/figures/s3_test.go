@@ -12,7 +12,7 @@ import (
 )
 
 func TestSelectScenarios(t *testing.T) {
-	for list, want := range map[string]int{"": len(scenarios()) - 3, "*": len(scenarios()), "idle,shared-*": 4, "streams": 1, "idle,typo": 0, "[": 0} {
+	for list, want := range map[string]int{"": len(scenarios()) - 9, "peer-*": 6, "*": len(scenarios()), "idle,shared-*": 4, "streams": 1, "idle,typo": 0, "[": 0} {
 		if got, err := selectScenarios(list); len(got) != want || (err != nil) != (want == 0) {
 			t.Errorf("%q selects %d scenarios, want %d; error %v", list, len(got), want, err)
 		}
