@@ -90,6 +90,11 @@ func (m *member) bytes() (n int64) {
 	return n
 }
 
+func (m *member) storedBytes() (n int64) {
+	m.each(func(r *catalog.Ref) { n += r.Stored })
+	return n
+}
+
 // each calls f with every ref.
 func (m *member) each(f func(*catalog.Ref)) {
 	for _, r := range m.runs {

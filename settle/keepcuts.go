@@ -13,7 +13,9 @@ import (
 
 const (
 	// sampledCuts is how many consecutive sources make the sample.
-	sampledCuts = 4
+	sampledCuts = 2
+	// sampleLossPercent is below splitLossPercent, because joining two sources gains about half of what joining all would.
+	sampleLossPercent = 2
 	// minCutBytes is the least raw size of a source that is kept.
 	minCutBytes = 64 << 10
 )
@@ -52,7 +54,8 @@ func alreadyCut(u *unit, it *item) []bool {
 	isCut := make([]bool, len(sources))
 	for i := range sources {
 		s := &sources[i]
-		rightSize := s.Raw >= minCutBytes && s.Stored >= target/2 && s.Stored <= target*3/2
+		// The writer divides only a chunk of over 3/2 of the target, which it has to estimate.
+		rightSize := s.Raw >= minCutBytes && s.Stored >= target/2 && s.Stored <= target*7/4
 		isCut[i] = rightSize && s.movesWhole(u.member)
 	}
 	return isCut
@@ -86,5 +89,5 @@ func (m *mover) cutsAreCheap(ctx context.Context, mem *member, sample []source) 
 		raw = join(raw, p.raw)
 	}
 	joined, err := m.compress(segment.Chunk{Stream: mem.stream}, raw)
-	return err == nil && storedApart*100 <= joined.meta.Stored*(100+splitLossPercent)
+	return err == nil && storedApart*100 <= joined.meta.Stored*(100+sampleLossPercent)
 }

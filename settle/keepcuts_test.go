@@ -1,6 +1,7 @@
 package settle
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -9,7 +10,12 @@ import (
 )
 
 func TestInterleavedChunksOfTheRightSizeAreKept(t *testing.T) {
-	const slots = 12
+	for _, slots := range []int{6, 12} {
+		t.Run(fmt.Sprint(slots, " slots"), func(t *testing.T) { testKeptChunks(t, slots) })
+	}
+}
+
+func testKeptChunks(t *testing.T, slots int) {
 	for name, c := range map[string]struct {
 		repeats bool
 		trimTo  segment.Seq

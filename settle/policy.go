@@ -59,9 +59,9 @@ func plan(w *catalog.Window, cfg Config, holder catalog.Holder) (batch, string) 
 	pack := chainPack(w.Chain.Chain, slots[0].ID, slots[len(slots)-1].ID)
 	pack.holder = holder
 	members := membersOf(w.Refs, w.LiveFrom)
-	least := objectMin(members, cfg)
+	getsObject := objectRule(members, cfg)
 	for _, m := range members {
-		if m.bytes() < least {
+		if !getsObject(m) {
 			pack.members = append(pack.members, m)
 			continue
 		}
@@ -76,18 +76,25 @@ func plan(w *catalog.Window, cfg Config, holder catalog.Holder) (batch, string) 
 	return b, ""
 }
 
-// objectMin is the size from which a member of a batch gets its own object. By default it grows
-// with the batch, which then writes at most 8 stream objects or one per 4 MiB. Many streams
-// of just over 1 MiB would otherwise cost 950 PUTs per GB. They leave the pack when it is merged.
-func objectMin(members []*member, cfg Config) int64 {
+// objectRule returns whether a member of a batch gets its own object. By default the size for that grows
+// with the batch, because an object costs a PUT and a commit however small it is. Many streams of just
+// over 1 MiB would otherwise cost 950 PUTs per GB. They leave the pack when it is merged.
+func objectRule(members []*member, cfg Config) func(*member) bool {
+	least := cfg.StreamObjectMin
 	if !cfg.scaleObjectMin {
-		return cfg.StreamObjectMin
+		return func(m *member) bool { return m.bytes() >= least }
 	}
 	var total int64
 	for _, m := range members {
 		total += m.bytes()
 	}
-	return min(max(total/8, cfg.StreamObjectMin), 4*cfg.StreamObjectMin)
+	return func(m *member) bool {
+		raw := m.bytes()
+		amongFew := raw >= max(total/8, least)
+		worthPut := raw >= 4*least && m.storedBytes() >= least
+		tooLargeForPack := raw >= 16*least // its members are encoded in memory
+		return amongFew || worthPut || tooLargeForPack
+	}
 }
 
 // settleable leaves out void slots that hold rows: they wait for an operator's

@@ -4,19 +4,18 @@ import (
 	"context"
 	"sync"
 
-	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/strandline/strandline/segment"
 	"github.com/strandline/strandline/settle"
 )
 
 const (
-	// overlappingChains are settled at once, so that one compresses while the other waits for the
-	// catalog or the bucket.
-	overlappingChains = 2
-	// moderateBacklog is the slot bytes up to which chains overlap. Together they then fetch no more
-	// than one batch may keep in memory.
-	moderateBacklog = settle.DefaultFetchBytes / overlappingChains
+	// overlappingChains are the most that are settled at once, so that some use the CPU while the others
+	// wait for the catalog or the bucket. Together they fetch no more than one batch may keep in memory.
+	overlappingChains = 4
+	// moderateBacklog is the slot bytes up to which a chain overlaps with others.
+	moderateBacklog = settle.DefaultFetchBytes / 2
 )
 
 // settleBatch settles one batch of a chain. It may call admitNext, unless that is nil or the Settler is a custom one.
@@ -28,26 +27,28 @@ func (a *Auditor) settleBatch(ctx context.Context, chain segment.Chain, admitNex
 }
 
 // overlap runs the chains that have a moderate backlog.
-type overlap struct{ running errgroup.Group }
-
-func newOverlap() *overlap {
-	o := new(overlap)
-	o.running.SetLimit(overlappingChains)
-	return o
+type overlap struct {
+	running sync.WaitGroup
+	memory  *semaphore.Weighted
 }
 
-// start calls run in the background, and returns once that has called admitNext or ended.
-func (o *overlap) start(run func(admitNext func())) {
+func newOverlap() *overlap { return &overlap{memory: semaphore.NewWeighted(settle.DefaultFetchBytes)} }
+
+// start calls run in the background once the chain's backlog fits, and returns once run has called
+// admitNext or ended.
+func (o *overlap) start(ctx context.Context, backlog int64, run func(admitNext func())) {
+	share := max(backlog, settle.DefaultFetchBytes/overlappingChains)
+	if o.memory.Acquire(ctx, share) != nil {
+		return // the caller's loop reports the end of ctx
+	}
 	admitted := make(chan struct{})
 	admitNext := sync.OnceFunc(func() { close(admitted) })
-	o.running.Go(func() error {
+	o.running.Go(func() {
+		defer o.memory.Release(share)
 		defer admitNext()
 		run(admitNext)
-		return nil
 	})
 	<-admitted
 }
 
-func (o *overlap) wait() {
-	_ = o.running.Wait() // its functions return nil
-}
+func (o *overlap) wait() { o.running.Wait() }

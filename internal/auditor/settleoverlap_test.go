@@ -8,22 +8,25 @@ import (
 
 func TestChainsOverlapOnlyWhenAdmitted(t *testing.T) {
 	const chains = 5
-	for admits, want := range map[bool]int64{false: 1, true: overlappingChains} {
+	for _, c := range []struct {
+		admits        bool
+		backlog, want int64
+	}{{false, 1, 1}, {true, 1, overlappingChains}, {true, moderateBacklog, 2}} {
 		synctest.Test(t, func(t *testing.T) {
 			var started, ended atomic.Int64
 			resume := make(chan struct{})
 			go func() {
 				defer close(resume)
 				synctest.Wait()
-				if got := started.Load(); got != want {
-					t.Errorf("%d chains run at once, want %d", got, want)
+				if got := started.Load(); got != c.want {
+					t.Errorf("%d chains run at once, want %d", got, c.want)
 				}
 			}()
 			o := newOverlap()
 			for range chains {
-				o.start(func(admitNext func()) {
+				o.start(t.Context(), c.backlog, func(admitNext func()) {
 					started.Add(1)
-					if admits {
+					if c.admits {
 						admitNext()
 					}
 					<-resume

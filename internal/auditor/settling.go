@@ -57,7 +57,7 @@ func (a *Auditor) runSettle(ctx context.Context) (int, error) {
 			continue
 		}
 		if row.TransitBytes > smallBacklog {
-			moderate.start(run)
+			moderate.start(ctx, row.TransitBytes, run)
 			continue
 		}
 		small.Go(func() error {
@@ -69,7 +69,7 @@ func (a *Auditor) runSettle(ctx context.Context) (int, error) {
 		})
 	}
 	moderate.wait()
-	if err = cmp.Or(small.Wait(), err); err == nil {
+	if err = cmp.Or(small.Wait(), err, context.Cause(ctx)); err == nil {
 		a.forgetSettledChains(ctx, rows)
 	}
 	if worked.Load() > 0 {

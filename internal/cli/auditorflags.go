@@ -54,7 +54,7 @@ func (f *auditorFlags) register(fs *pflag.FlagSet) {
 	fs.Var(&f.settleBytes, "settle-bytes", "compact a shard when its published segments reach this total size")
 	fs.Var(&f.budgetBytes, "budget-bytes", "compaction bandwidth limit in bytes per second, shared by all auditors; 0 is unlimited")
 	fs.Int64Var(&f.budgetReqs, "budget-requests", 0, "compaction request limit per second, shared by all auditors; 0 is unlimited")
-	fs.Var(&f.objectMin, "stream-object-min", "minimum size at which compaction gives a stream its own object; smaller streams share a pack (if not set, it rises to 4MiB in large batches)")
+	fs.Var(&f.objectMin, "stream-object-min", "minimum size at which compaction gives a stream its own object; smaller streams share a pack (if not set, it rises to between 4MiB and 16MiB in large batches)")
 	fs.IntVar(&f.packFan, "pack-merge-fan", settle.DefaultPackFan, "number of packs merged at a time")
 	fs.Var(&f.tailTarget, "tail-fill-target", "target size when merging a stream's newest objects")
 	fs.Var(&f.gcLeast, "gc-least", "rewrite an object before --gc-max-age once this many bytes, and at least half of it, are deleted")
