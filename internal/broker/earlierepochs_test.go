@@ -10,6 +10,8 @@ import (
 
 type unreachableChains struct{ catalog.Catalog }
 
+func (unreachableChains) Monitor() catalog.Monitor { return nil }
+
 func (unreachableChains) Chains(context.Context) ([]catalog.ChainRow, error) {
 	return nil, catalog.ErrUnavailable
 }

@@ -16,7 +16,6 @@ import (
 var catalogAssertions = map[string]string{
 	"internal/auditor/dryrun *sqlite.DB":   "copies the driver's tables, and refuses any other catalog",
 	"internal/auditor/dryrun *postgres.DB": "copies the driver's tables, and refuses any other catalog",
-	"internal/recovery/witness monitored":  "shares one monitor in a process; a wrapped catalog gets a monitor of its own",
 }
 
 // A type assertion fails behind a wrapper, and the code then skips what it was looking for.
