@@ -138,7 +138,7 @@ func (x *fixedIndex) checkRequest(r *http.Request) error {
 	query := r.URL.Query()
 	follows := query.Get("follow") == "true"
 	switch {
-	case collection == "cursors", action == "cursors", action == "consumers":
+	case collection == "cursors", collection == "prefix-cursors", action == "cursors", action == "consumers":
 		return fmt.Errorf("%w: cursors need Options.Catalog; without it, resume with ReadOptions.After", client.ErrConfig)
 	case collection == "streams" && member != "":
 		stream, err := url.PathUnescape(member)

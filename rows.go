@@ -27,6 +27,8 @@ type (
 	ReadOptions = client.ReadOptions
 	// ConsumeOptions name a cursor and limit what Client().Consume reads.
 	ConsumeOptions = client.ConsumeOptions
+	// PrefixConsumeOptions do the same for Client().ConsumePrefix.
+	PrefixConsumeOptions = client.PrefixConsumeOptions
 	// RetentionRule keeps the streams with a Prefix for an Age such as "7d".
 	RetentionRule = client.RetentionRule
 	// DeleteOptions make Client().DeletePrefix a dry run or a purge.
@@ -163,6 +165,7 @@ func (db *DB) Flush(ctx context.Context) error {
 //
 //   - bulk loads: NewAppender and NewMultiAppender, whose Send does not wait for each acknowledgement
 //   - cursors: Consume, Cursors, ResetCursor, RemoveCursor
+//   - prefixes: PrefixRows, ConsumePrefix, ResetPrefixCursor, RemovePrefixCursor
 //   - retention: SetRetention, PreviewRetention, RetentionRules, RemoveRetention
 //   - deletion protection: SetProtection, ProtectedPrefixes
 //   - listing and deleting: DescribeStreams, TrimBefore, Delete, Purge, DeletePrefix

@@ -15,10 +15,13 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 )
 
-// Cursor is a named, durable position in one stream.
+// Cursor is a named, durable position in one stream, or in all streams with a prefix.
 type Cursor struct {
 	Stream string `json:"stream"`
 	Name   string `json:"name"`
+	// Prefix is set instead of Stream and Next for a prefix cursor, and Members counts its live consumers.
+	Prefix  *string `json:"prefix,omitempty"`
+	Members int     `json:"members,omitempty"`
 	// Next is the first position that is not acknowledged. Zero is the start of the stream.
 	Next Position `json:"next"`
 	// Lag is the number of live rows from Next on. Only the stream's owner counts rows that are not uploaded yet.
@@ -100,7 +103,7 @@ func (c *Client) RemoveCursor(ctx context.Context, stream, name string) error {
 	return err
 }
 
-// Cursors lists a stream's cursors by name, or those of all streams if stream is empty.
+// Cursors lists a stream's cursors by name, or those of all streams and prefixes if stream is empty.
 func (c *Client) Cursors(ctx context.Context, stream string) ([]Cursor, error) {
 	all := []Cursor{}
 	for after := ""; ; {
@@ -196,11 +199,16 @@ func (c *Client) pullBatch(ctx context.Context, stream, name string, limit int, 
 }
 
 func (c *Client) ackHandled(ctx context.Context, stream, name, position string) error {
-	err := c.AckCursor(ctx, stream, name, position)
+	return evenIfEnded(ctx, func(ctx context.Context) error { return c.AckCursor(ctx, stream, name, position) })
+}
+
+// evenIfEnded repeats an acknowledgement that failed because ctx has ended.
+func evenIfEnded(ctx context.Context, ack func(context.Context) error) error {
+	err := ack(ctx)
 	if err == nil || ctx.Err() == nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), ackGrace)
 	defer cancel()
-	return c.AckCursor(ctx, stream, name, position)
+	return ack(ctx)
 }

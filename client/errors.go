@@ -21,6 +21,8 @@ var (
 	ErrNoStream = errors.New("no such stream")
 	// ErrNoConsumer: no consumer or cursor of this name.
 	ErrNoConsumer = errors.New("no such consumer")
+	// ErrReassigned means that a member of a prefix cursor acknowledged a batch after it had lost its shards.
+	ErrReassigned = errors.New("the batch was reassigned")
 	// ErrNoRule: no retention rule has this prefix.
 	ErrNoRule = errors.New("no such retention rule")
 	// ErrProtected: the stream or topic has deletion protection, so nothing was deleted.
@@ -94,5 +96,5 @@ var kinds = map[string]error{
 	"too-large": ErrTooLarge, "beyond-tip": ErrBeyondTip, "unauthenticated": ErrUnauthenticated,
 	"forbidden": ErrForbidden, "fenced": ErrFenced, "lost": ErrDamage, "corrupt": ErrDamage,
 	"condition-failed": ErrCondition, "no-such-rule": ErrNoRule, "unpublished-rows": ErrUnpublished,
-	"deletion-protected": ErrProtected,
+	"deletion-protected": ErrProtected, "reassigned": ErrReassigned,
 }

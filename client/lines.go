@@ -46,6 +46,8 @@ var (
 	errEnd = errors.New("end")
 	// errAlive: a heartbeat.
 	errAlive = errors.New("heartbeat")
+	// errBatchEnd is the line after a batch of a prefix's rows.
+	errBatchEnd = errors.New("end of a batch")
 )
 
 // lines reads the NDJSON of one answer.
@@ -58,6 +60,8 @@ type lines struct {
 	guard  *time.Timer
 	silent time.Duration
 	open   bool // the end marker reported an open Kafka transaction
+
+	batchEnd batchEnd // the last such line
 
 	name   []byte // scratch for plainRow
 	stream string // of the last plain row, which the next one usually shares
@@ -99,6 +103,29 @@ type wireLine struct {
 	End     bool            `json:"end"`
 	Open    bool            `json:"open_transaction"`
 	wireKafka
+	batchEnd
+}
+
+// batchEnd follows the rows of a prefix cursor's pull, and each batch of a prefix follow.
+type batchEnd struct {
+	Ack      string `json:"ack"`
+	More     *bool  `json:"more"`
+	Skipped  bool   `json:"skipped"`
+	Position string `json:"position"`
+}
+
+// batch returns the rows before the next batchEnd, or the errors of next.
+func (l *lines) batch() (rows []Row, _ error) {
+	for {
+		switch row, err := l.next(); {
+		case err == nil:
+			rows = append(rows, row)
+		case errors.Is(err, errBatchEnd):
+			return rows, nil
+		case !errors.Is(err, errAlive):
+			return nil, err
+		}
+	}
 }
 
 // next is the next row, errAlive, errEnd, a *Problem that the server ended the body with,
@@ -135,6 +162,10 @@ func (l *lines) decode(text []byte) (Row, error) {
 		p := problemOf(l.a.server, 0, l.a.header, w.Error)
 		p.Status = statusIn(w.Error)
 		return Row{}, p
+	}
+	if w.More != nil || w.Position != "" {
+		l.batchEnd = w.batchEnd
+		return Row{}, errBatchEnd
 	}
 	row, err := l.row(&w)
 	if err == nil && w.Offset != nil && l.a.txnOf != nil {

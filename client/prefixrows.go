@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -12,12 +13,14 @@ import (
 )
 
 // PrefixRows yields the rows of all streams whose name starts with prefix, each stream in order. Of
-// the options it takes Since, Until, Limit and Published. Unlike Rows, it cannot resume: a response
-// that is interrupted ends with ErrCut.
+// the options it takes Since, Until, Limit and Published, and then ends with ErrCut if a response is interrupted.
+//
+// It also takes Follow, Tail and From "now" instead of Until and Published, and then resumes by itself.
+// A follow omits rows that are deleted before it reaches them; ConsumePrefix reports those.
 func (c *Client) PrefixRows(ctx context.Context, prefix string, o ReadOptions) iter.Seq2[Row, error] {
 	op := "read prefix " + strconv.Quote(prefix)
-	if o.From != "" || o.After != "" || o.To != "" || o.Follow || o.Tail != 0 || o.Offset != nil {
-		return failing(fmt.Errorf("%s: %w: From, After, Offset, To, Follow and Tail apply to one stream", op, ErrConfig))
+	if o.From != "" && o.From != FromNow || o.After != "" || o.To != "" || o.Offset != nil {
+		return failing(fmt.Errorf("%s: %w: positions in From, After, Offset and To apply to one stream", op, ErrConfig))
 	}
 	if err := o.Validate(); err != nil {
 		return failing(fmt.Errorf("%s: %w", op, err))
@@ -36,6 +39,13 @@ func (c *Client) PrefixRows(ctx context.Context, prefix string, o ReadOptions) i
 	}
 	return func(yield func(Row, error) bool) {
 		q := call{op: op, method: http.MethodGet, path: "/v1/rows", query: query, header: http.Header{"Accept": {ndjsonType}}, repeat: true, streams: true}
+		if o.Follow || o.Tail > 0 || o.From == FromNow {
+			q.query, q.place = maps.Clone(query), place("prefix/"+prefix)
+			if err := c.followPrefix(ctx, q, &o, yield); err != nil {
+				yield(Row{}, markIncomplete(err))
+			}
+			return
+		}
 		switch err := c.readOnce(ctx, &q, yield); {
 		case errors.Is(err, ErrCut):
 			yield(Row{}, fmt.Errorf("%w; repeat the read, and take its rows without long pauses: a server disconnects a reader that stalls", err))

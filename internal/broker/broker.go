@@ -113,6 +113,8 @@ type Broker struct {
 	reads       *memlimit.Pool // see AdmitRead
 	accounts    access.Accounts
 	deliveries  deliveries
+	workers     workers
+	queuedBytes atomic.Int64 // of all prefixQueues
 	readiness   cachedCheck
 	outcomes    *txn.Outcomes
 	prefix      topic.PrefixCache
@@ -138,7 +140,7 @@ func New(n *node.Node, role Role, o Options) (*Broker, error) {
 		parts.Streams.SizeCaches(o.heap().StreamCaches())
 	}
 	if role == RoleWriter || role == RoleCommand {
-		parts.Trimmer, parts.WriterOptions = n.Catalog, n.WriterOptions
+		parts.Trimmer, parts.WriterOptions = parts.Streams.Trimmer(), n.WriterOptions
 	}
 	if role == RoleWriter {
 		parts.Cuts = n.NewCuts()

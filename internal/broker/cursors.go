@@ -32,6 +32,9 @@ func (s *Session) Cursors(ctx context.Context, q streamops.CursorQuery) (_ []str
 	if err := segment.CheckStream(q.Stream); err != nil && q.Stream != "" {
 		return nil, "", err
 	}
+	if !q.CatalogOnly {
+		q.CountPrefix = s.countPrefix // other writers need the caller's token
+	}
 	return s.CursorLags(ctx, q)
 }
 

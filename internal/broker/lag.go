@@ -21,6 +21,9 @@ func (b *Broker) CursorLags(ctx context.Context, q streamops.CursorQuery) (_ []s
 	if !q.CatalogOnly {
 		q.Tails = b.current.Load().readTails
 	}
+	if !q.CatalogOnly && q.CountPrefix == nil {
+		q.CountPrefix = b.As(Caller{}).countPrefix
+	}
 	if q.Measurement == nil {
 		if q.Measurement, err = b.NewMeasurement(ctx, q.Effort()); err != nil {
 			return nil, "", err

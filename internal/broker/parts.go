@@ -67,7 +67,7 @@ type Reader interface {
 	CheckShard(ctx context.Context, shard segment.Shard, tok segment.Token) error
 }
 
-// Trimmer is the part of a catalog.Catalog that deletes rows.
+// Trimmer is the part of streamops.Manager.Trimmer that deletes rows.
 type Trimmer interface {
 	TrimStream(ctx context.Context, name string, pos segment.Pos) (catalog.Stream, error)
 	DeleteStream(ctx context.Context, name string) (catalog.Stream, error)

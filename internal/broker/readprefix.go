@@ -47,10 +47,8 @@ func (s *Session) prefixRows(q PrefixRead, run func(*prefixRead) error) iter.Seq
 	if err != nil {
 		return failed(err)
 	}
-	if q.Prefix != "" {
-		if err := segment.CheckStream(q.Prefix); err != nil {
-			return failed(fmt.Errorf("prefix: %w", err))
-		}
+	if err := streamops.CheckPrefix(q.Prefix); err != nil {
+		return failed(err)
 	}
 	return func(yield func(Row, error) bool) {
 		r := &prefixRead{Session: s, q: q, allowed: rights.Streams, yield: yield, begun: map[string]*streamProgress{}}

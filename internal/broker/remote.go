@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"time"
 
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -36,6 +37,8 @@ type RemoteRead struct {
 	Prefix *string // limits a read of Chain to some streams; see Session.ReadPrefixOwned
 	Range  Range   // without Start and Published
 	Follow bool
+	// Wait, with Prefix, selects Session.TailPrefixOwned instead.
+	Wait *time.Duration
 }
 
 // Upstream is an owner's response to a RemoteRead.

@@ -30,6 +30,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 	t.Parallel()
 	const other = "other"
 	ctx, id, ref, rule := t.Context(), streamops.CursorID{Stream: other, Name: "c"}, ShardRef{}, streamops.RuleChange{Prefix: "team"}
+	prefixID := streamops.PrefixCursorID{Prefix: other, Name: "c"}
 	operations := map[string]struct {
 		kind  Kind
 		scope string
@@ -65,6 +66,18 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"PreviewRule":  {NamesStreams, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.PreviewRule(ctx, rule)) }},
 		"Purges":       {NamesStreams, access.Read, func(s *Session) error { return sitetest.ErrOf(s.Purges(ctx, []string{other})) }},
 		"ChangeRule":   {NamesStreams, access.Admin, func(s *Session) error { return s.ChangeRule(ctx, rule) }},
+
+		"PullPrefix":         {NamesStreams, access.Read, func(s *Session) error { return sitetest.ErrOf(s.PullPrefix(ctx, prefixID, PrefixPull{})) }},
+		"AckPrefix":          {NamesStreams, access.Read, func(s *Session) error { return s.AckPrefix(ctx, prefixID, "m", "") }},
+		"HeartbeatPrefix":    {NamesStreams, access.Read, func(s *Session) error { return s.HeartbeatPrefix(ctx, prefixID, "m") }},
+		"LeavePrefix":        {NamesStreams, access.Read, func(s *Session) error { return s.LeavePrefix(ctx, prefixID, "m") }},
+		"ResetPrefixCursor":  {NamesStreams, access.Admin, func(s *Session) error { return s.ResetPrefixCursor(ctx, prefixID, true) }},
+		"RemovePrefixCursor": {NamesStreams, access.Admin, func(s *Session) error { return s.RemovePrefixCursor(ctx, prefixID) }},
+		"FollowPrefix":       {TakesPrefix, access.View, func(s *Session) error { return s.FollowPrefix(ctx, PrefixFollow{}, nil) }},
+		"TailPrefixOwned": {TakesPrefix, access.View, func(s *Session) error {
+			_, rows := s.TailPrefixOwned(ctx, "", 0, Range{}, 0)
+			return firstErr(rows)
+		}},
 
 		"Streams":           {TakesPrefix, access.View, func(s *Session) error { return sitetest.ErrOf(s.Streams(ctx, StreamQuery{}, nil)) }},
 		"SetProtection":     {NamesStreams, access.Admin, func(s *Session) error { return s.SetProtection(ctx, rule.Prefix, true) }},
@@ -109,9 +122,9 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 	// These are checks, or route a request that an operation then checks.
 	helpers := []string{
 		"AwaitFinal", "CheckChange", "CheckStream", "RecordChange", "RecordEvents", "Recording", "RefuseLimited", "Renew", "WithAllRows", "WithAllRowsOf", // for topics and groups
-		"Authorize", "AuthorizeCursor", "AuthorizeStream", "Rights", "Account", "AdmitRead",
+		"Authorize", "AuthorizeCursor", "AuthorizePrefixCursor", "AuthorizeStream", "Rights", "Account", "AdmitRead",
 		"Allow", "AllowIdempotence", "AllowUsers", "Grant", "IsPrincipal", "RequireACL", "RulesChanged",
-		"CheckChainLosses", "Deliver", "Forwards", "Incomplete", "NoteUnreachable", "Origin", "Outdated", "Owner", "ShardOrigin", "StoppedAtTransaction",
+		"CheckChainLosses", "Deliver", "DeliverToWriter", "Forwards", "Incomplete", "NoteUnreachable", "Origin", "Outdated", "Owner", "ShardOrigin", "StoppedAtTransaction",
 	}
 	for _, name := range sitetest.OwnMethods[*Session, *epoch]() {
 		if _, declared := operations[name]; !declared && !slices.Contains(helpers, name) {

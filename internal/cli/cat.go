@@ -41,24 +41,24 @@ func (a *rowCommands) catCommand() *cobra.Command {
 			"and --from now starts after the last row. --follow continues across restarts and takeovers. " +
 			"Without the owner it polls the catalog every second, or every 100 ms for mirrored rows.\n\n" +
 			"--prefix reads many streams, each in order, and starts each line with the stream and a tab. " +
-			"It takes --since, --until and --limit.",
+			"It takes no positions, and its --follow omits rows that are deleted before it reaches them.",
 	}
 	cmd.Flags().IntVar(&r.tail, "tail", 0, "start this many rows before the end")
 	cmd.Flags().Var(&r.offset, "offset", "start a topic's partition at this Kafka offset")
-	return a.addCatPrefix(a.streamReadCommand(cmd, &r, "tail"), &r)
+	return a.addCatPrefix(a.streamReadCommand(cmd, &r, "tail"), &r, "tail")
 }
 
 func (a *rowCommands) tailCommand() *cobra.Command {
 	r := readFlags{fromEnd: true}
 	cmd := &cobra.Command{
-		Use:   "tail STREAM",
-		Short: "Print a stream's last rows",
-		Long:  "The same as cat --tail. " + whereRowsComeFrom,
+		Use:   "tail [STREAM]",
+		Short: "Print the last rows of a stream or prefix",
+		Long:  "The same as cat --tail. With --prefix, the last rows are the newest by timestamp since the last reshard. " + whereRowsComeFrom,
 	}
 	cmd.Flags().IntVarP(&r.tail, "lines", "n", 10, "start this many rows before the end")
 	lines := cmd.Flags().Lookup("lines")
 	lines.Value = tailCount{lines.Value}
-	return a.streamReadCommand(cmd, &r, "lines")
+	return a.addCatPrefix(a.streamReadCommand(cmd, &r, "lines"), &r, "lines")
 }
 
 // tailCount refuses +N, which in tail(1) counts from the start.

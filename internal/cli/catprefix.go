@@ -12,8 +12,8 @@ import (
 	"github.com/strandline/strandline/internal/cli/direct"
 )
 
-// addCatPrefix lets cat take --prefix instead of a stream.
-func (a *rowCommands) addCatPrefix(cmd *cobra.Command, r *readFlags) *cobra.Command {
+// addCatPrefix lets cat or tail take --prefix instead of a stream.
+func (a *rowCommands) addCatPrefix(cmd *cobra.Command, r *readFlags, tailFlag string) *cobra.Command {
 	prefix := cmd.Flags().String("prefix", "", "read all streams whose name starts with this text, instead of STREAM")
 	catStream := cmd.RunE
 	cmd.Args = cobra.MaximumNArgs(1)
@@ -24,17 +24,20 @@ func (a *rowCommands) addCatPrefix(cmd *cobra.Command, r *readFlags) *cobra.Comm
 		case !byPrefix:
 			return catStream(cmd, args)
 		}
-		return a.catPrefix(cmd, *prefix, r)
+		if err := firstOf(r.check(a, cmd), r.checkTail(tailFlag, cmd.Flags().Changed(tailFlag))); err != nil {
+			return err
+		}
+		return r.watched(cmd.Context(), a.catPrefix(cmd, *prefix, r))
 	}
 	return cmd
 }
 
 func (a *rowCommands) catPrefix(cmd *cobra.Command, prefix string, r *readFlags) (err error) {
-	if r.from != "" || r.after != "" || r.offset.value != nil || r.to != "" || r.follow || cmd.Flags().Changed("tail") {
-		return usage("--from, --after, --offset, --to, --tail and --follow apply to one stream; with --prefix, use --since and --until")
+	if r.from != "" || r.after != "" || r.offset.value != nil || r.to != "" {
+		return usage("positions in --from, --after, --offset and --to apply to one stream; with --prefix, use --since and --until, or consume")
 	}
-	if err := r.check(a, cmd); err != nil {
-		return err
+	if r.fromEnd && (r.untilText != "" || r.published) {
+		return usage("the last rows of a prefix cannot be combined with --until or --published; use cat --prefix with --since")
 	}
 	ctx := cmd.Context()
 	r.streams, r.byPrefix = true, true
@@ -57,6 +60,10 @@ func (a *rowCommands) catPrefix(cmd *cobra.Command, prefix string, r *readFlags)
 	}
 	defer a.limitMemory(bulkHeap)() // after the broker has sized its buffers
 
+	if r.follow || r.fromEnd {
+		r.owner = r.owner || r.follow // it has new rows first
+		return a.copyThrough(via, r, direct.OfAllShards, rows)
+	}
 	via.PreferOwner = r.owner || !r.backend.cold()
 	if !r.omitsLocalRows() && via.AsksOwner(ctx) { // a running writer serves all of it, because it has the recent rows
 		return a.copyThrough(via, r, direct.OfAllShards, rows)

@@ -30,7 +30,7 @@ func TestCatPrefix(t *testing.T) {
 	}
 	cat(cold, "--prefix p/ --published").wantRows(t, "p/1 a", false)
 	cat(reader, "--prefix p/2 --published").wantRows(t, "", false)
-	for _, args := range []string{"", "q --prefix p", "--prefix p -f", "--prefix p --from 1", "--prefix p --tail 0"} {
+	for _, args := range []string{"", "q --prefix p", "--prefix p --from 1", "--prefix p --tail 1 --published"} {
 		cat(cold, args).want(t, exitUsage, "--prefix")
 	}
 	up.end(t)

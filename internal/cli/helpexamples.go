@@ -56,6 +56,7 @@ func examples() map[string][]string {
 		},
 		"tail": {
 			"strandline tail orders -n 100",
+			"strandline tail -f --prefix wf/",
 			"strandline tail -f orders --server http://127.0.0.1:8420 --owner",
 		},
 		"export": {
@@ -118,12 +119,13 @@ func examples() map[string][]string {
 		"retention rm":        {"strandline retention rm logs/audit/"},
 		"consume": {
 			"strandline consume orders --name billing --limit 100",
+			"strandline consume --prefix wf/ --name engine --follow",
 			"strandline consume orders --name billing --follow --server http://127.0.0.1:8420",
 		},
 		"cursors":       {"strandline cursors ls", "strandline cursors reset orders billing"},
 		"cursors ls":    {"strandline cursors ls", "strandline cursors ls orders --json"},
-		"cursors reset": {"strandline cursors reset orders billing", "strandline cursors reset orders billing --to end"},
-		"cursors rm":    {"strandline cursors rm orders billing"},
+		"cursors reset": {"strandline cursors reset orders billing", "strandline cursors reset orders billing --to end", "strandline cursors reset --prefix wf/ engine"},
+		"cursors rm":    {"strandline cursors rm orders billing", "strandline cursors rm --prefix wf/ engine"},
 		"consumers": {
 			"strandline consumers pull 0 billing",
 			"strandline consumers ack 0 billing 100",

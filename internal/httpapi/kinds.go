@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"net/http"
+	"strings"
 
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/server/access"
@@ -32,6 +33,8 @@ func (s *server) withinLimits(r route, next http.Handler) http.Handler {
 		case r.kind == broker.TakesPrefix:
 		case r.kind != broker.NamesStreams:
 			err = session.Authorize(scope)
+		case strings.HasPrefix(r.Pattern, prefixCursorPattern):
+			err = s.session(w, req).AuthorizePrefixCursor(scope, prefixCursorOf(req))
 		case id.Name != "":
 			err = session.AuthorizeCursor(scope, id)
 		case id.Stream != "":

@@ -133,7 +133,7 @@ paths:
       operationId: readPrefix
       x-scope: view
       x-kind: filtered
-      summary: Read all streams with a name prefix, each in order
+      summary: Read or follow all streams with a name prefix, each in order
       description: If the owner of a shard with local rows cannot be asked, the response has all other rows and ends with the error unpublished-rows.
       parameters:
         - name: prefix
@@ -153,8 +153,12 @@ paths:
           schema: {type: integer, minimum: 0}
         - name: from
           in: query
-          description: The first position in shard, as EPOCH.SEQ.
+          description: The first position in shard, as EPOCH.SEQ. Without shard, only now is allowed.
           schema: {type: string}
+        - {name: wait, in: query, description: With shard and from. Writers use it to follow a prefix at each other., schema: {type: string}}
+        - {name: follow, in: query, description: 'Keep waiting for new rows. Each batch of rows is followed by a line `{position}`.', schema: {type: boolean}}
+        - {name: after, in: query, description: Resume after such a position., schema: {type: string}}
+        - $ref: "#/components/parameters/tail"
         - $ref: "#/components/parameters/endMarker"
       responses:
         "200": {$ref: "#/components/responses/rows"}
@@ -869,6 +873,93 @@ paths:
           content:
             application/json: {schema: {$ref: "#/components/schemas/Cursor"}}
         default: {$ref: "#/components/responses/problem"}
+  /v1/prefix-cursors/{name}:
+    parameters:
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/cursorPrefix"
+    put:
+      operationId: resetPrefixCursor
+      x-scope: admin
+      x-kind: named
+      summary: Create or move a prefix cursor
+      parameters:
+        - {name: to, in: query, schema: {type: string, enum: [start, end, now], default: start}}
+      responses:
+        "200": {$ref: "#/components/responses/done"}
+        default: {$ref: "#/components/responses/problem"}
+    delete:
+      operationId: deletePrefixCursor
+      x-scope: admin
+      x-kind: named
+      summary: Delete a prefix cursor
+      responses:
+        "200": {$ref: "#/components/responses/done"}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/prefix-cursors/{name}/pull:
+    parameters:
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/cursorPrefix"
+      - $ref: "#/components/parameters/member"
+    post:
+      operationId: pullPrefixCursor
+      x-scope: read
+      x-kind: named
+      summary: Read the next batch of the shards that a member holds
+      description: >-
+        Creates the cursor if necessary, and renews the member's lease of 10 s. The last line is `{ack?, more, skipped?}`.
+        Without wait, more becomes false once the member has caught up. Fails with trimmed if unacknowledged rows were deleted.
+      parameters:
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 100000, default: 1000}}
+        - {name: wait, in: query, description: Wait this long for new rows. The response comes after 3 s at the latest., schema: {type: string}}
+        - {name: skip_expired, in: query, description: Continue after rows that were deleted or expired., schema: {type: boolean}}
+        - $ref: "#/components/parameters/endMarker"
+      responses:
+        "200": {$ref: "#/components/responses/rows"}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/prefix-cursors/{name}/ack:
+    parameters:
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/cursorPrefix"
+      - $ref: "#/components/parameters/member"
+    post:
+      operationId: ackPrefixCursor
+      x-scope: read
+      x-kind: named
+      summary: Advance a prefix cursor past a batch
+      description: Fails with reassigned if the member has lost shards of the batch.
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {type: object, required: [ack], additionalProperties: false, properties: {ack: {type: string, description: From the last line of the pull.}}}}
+      responses:
+        "200": {$ref: "#/components/responses/done"}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/prefix-cursors/{name}/heartbeat:
+    parameters:
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/cursorPrefix"
+      - $ref: "#/components/parameters/member"
+    post:
+      operationId: heartbeatPrefixCursor
+      x-scope: read
+      x-kind: named
+      summary: Renew a member's lease while it handles a batch
+      responses:
+        "200": {$ref: "#/components/responses/done"}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/prefix-cursors/{name}/leave:
+    parameters:
+      - $ref: "#/components/parameters/name"
+      - $ref: "#/components/parameters/cursorPrefix"
+      - $ref: "#/components/parameters/member"
+    post:
+      operationId: leavePrefixCursor
+      x-scope: read
+      x-kind: named
+      summary: End a member's lease, so that the others take its shards at once
+      responses:
+        "200": {$ref: "#/components/responses/done"}
+        default: {$ref: "#/components/responses/problem"}
   /v1/users:
     get:
       operationId: listUsers
@@ -1305,6 +1396,19 @@ components:
       in: query
       description: Omit local rows that are not uploaded yet. Without it, the request fails with unpublished-rows if their owner cannot be asked. Not with follow.
       schema: {type: boolean, default: false}
+    cursorPrefix:
+      name: prefix
+      in: query
+      required: true
+      allowEmptyValue: true
+      description: Literal text, not a pattern. Empty selects all streams.
+      schema: {type: string}
+    member:
+      name: member
+      in: query
+      required: true
+      description: A name that only this process uses, and keeps for all its requests.
+      schema: {type: string, minLength: 1}
     wait:
       name: wait
       in: query
@@ -1734,6 +1838,8 @@ components:
       properties:
         stream: {type: string}
         name: {type: string}
+        prefix: {type: string, description: Only a prefix cursor has it. Its stream is empty and its next is zero.}
+        members: {type: integer, description: The live members of a prefix cursor.}
         next: {$ref: "#/components/schemas/Position"}
         lag: {type: integer, description: Live rows from next on. Only the stream's owner counts rows not uploaded yet.}
         lag_seconds: {type: number, description: Since the oldest unread record arrived. Missing if unknown.}
@@ -1968,6 +2074,7 @@ components:
             - poisoned
             - rate-limited
             - read-only
+            - reassigned
             - request-timeout
             - rolled-back
             - sequence

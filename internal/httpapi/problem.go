@@ -131,6 +131,7 @@ var kinds = []struct {
 	{streamops.ErrProtected, http.StatusConflict, "deletion-protected"},
 	{streamops.ErrNoRule, http.StatusNotFound, "no-such-rule"},
 	{streamops.ErrNoCursor, http.StatusNotFound, "no-such-consumer"},
+	{streamops.ErrReassigned, http.StatusConflict, "reassigned"},
 	{streamops.ErrTooManyCursors, http.StatusConflict, "too-many-consumers"},
 	{broker.ErrUnpublished, http.StatusConflict, "unpublished-rows"},
 	{catalog.ErrForked, http.StatusConflict, "forked"},

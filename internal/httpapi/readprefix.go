@@ -18,9 +18,6 @@ func (s *server) readPrefix(w http.ResponseWriter, r *http.Request) {
 
 func (s *server) sendPrefix(w http.ResponseWriter, r *http.Request, session *broker.Session) error {
 	query := r.URL.Query()
-	if !query.Has("prefix") {
-		return fmt.Errorf("%w: prefix is required; an empty one selects all streams", broker.ErrInvalid)
-	}
 	b, err := asksOf(r, session.Epoch())
 	if err != nil {
 		return err

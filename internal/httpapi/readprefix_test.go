@@ -105,7 +105,7 @@ func TestPrefixReadCoversEpochsAndUnpublishedRows(t *testing.T) {
 			t.Errorf("%s: %v, %v; want %d streams", query, got, p, streams)
 		}
 	}
-	for _, query := range []string{"", "prefix=~", "prefix=%ff", "prefix=p&from=3", "prefix=p&follow=true", "prefix=p&published=maybe"} {
+	for _, query := range []string{"", "prefix=~", "prefix=%ff", "prefix=p&from=3", "prefix=p&follow=true&from=1.1", "prefix=p&published=maybe"} {
 		q, _ := url.ParseQuery(query)
 		if _, p := readPrefix(t, s.served, q); p == nil || p.Status != http.StatusBadRequest {
 			t.Errorf("%s: %v", query, p)

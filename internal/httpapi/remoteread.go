@@ -109,6 +109,9 @@ func readTarget(read *broker.RemoteRead) string {
 	if read.Follow {
 		q.Set("follow", "true")
 	}
+	if read.Wait != nil {
+		q.Set("wait", read.Wait.String())
+	}
 	if read.Prefix != nil {
 		return fmt.Sprintf("/v1/rows?prefix=%s&shard=%d&%s", url.QueryEscape(*read.Prefix), read.Chain.Shard, q.Encode())
 	}

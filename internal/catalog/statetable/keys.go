@@ -33,6 +33,7 @@ const (
 	Transactions = "txn/"
 	Volumes      = "volumes/"
 	Witness      = "witness"
+	Workers      = "workers/"
 	Writers      = "writers/"
 )
 
@@ -151,6 +152,7 @@ var Families = []Family{
 	{Transactions, Recreated},
 	{Volumes, Transient},
 	{Witness, Recreated},
+	{Workers, Transient},
 	{Writers, Transient},
 }
 

@@ -5,7 +5,8 @@ import { totalLagTile } from "./lag.js";
 
 const PAGE = 500;
 
-const keyOf = (c) => JSON.stringify([c.stream, c.name]);
+const keyOf = (c) => JSON.stringify([c.stream, c.prefix, c.name]);
+const isPrefix = (c) => c.prefix !== undefined;
 export const lag = (c) => [(c.estimated ? "≈ " : "") + count(c.lag, "row"), c.trimmed && [" ", badge("needs reset", "warn")]];
 
 // LagHistory holds a Series for each cursor of the latest poll.
@@ -27,8 +28,8 @@ export function cursorTable(cursors, lags, withStream) {
   const sorted = cursors.toSorted((a, b) => Boolean(b.trimmed) - Boolean(a.trimmed) || b.lag - a.lag);
   const rows = sorted.map((c) => [
     h("span", { class: "name" }, c.name),
-    withStream && link(c.stream, "stream", { name: c.stream }, "name"),
-    link(c.next.epoch ? position(c.next) : "start", "stream", { name: c.stream, from: c.next.epoch ? position(c.next) : "start" }),
+    withStream && (isPrefix(c) ? h("span", { class: "name" }, `${c.prefix}*`) : link(c.stream, "stream", { name: c.stream }, "name")),
+    isPrefix(c) ? `per shard, ${count(c.members ?? 0, "member")}` : link(c.next.epoch ? position(c.next) : "start", "stream", { name: c.stream, from: c.next.epoch ? position(c.next) : "start" }),
     lag(c), c.lag && c.lag_seconds ? duration(c.lag_seconds) : "–", lags.line(c), timestamp(c.updated).slice(0, 19),
   ].filter(Boolean));
   return table(["Cursor", withStream && "Stream", ">Next position", ">Lag", ">Time lag", "Trend", ">Last moved (UTC)"].filter(Boolean), rows, "No cursors found.");
@@ -59,7 +60,7 @@ export function cursors(page) {
   const { params } = page;
   const [lags, box] = [new LagHistory(), h("div")];
   let found = { cursors: [] };
-  const draw = () => patch(box, cursorTable(found.cursors.filter((c) => contains(`${c.name} ${c.stream}`, params.filter)), lags, true),
+  const draw = () => patch(box, cursorTable(found.cursors.filter((c) => contains(`${c.name} ${c.prefix ?? c.stream}`, params.filter)), lags, true),
     pager("cursors", params, "after", found.next));
   const state = page.poll(async () => {
     // An exact lag would read the bucket, and differ between the writers behind a load balancer.

@@ -48,7 +48,7 @@ var steady = []Kind{
 	"stream", "intent", "lease", "auditor", "settings", "goose_db_version", "mirror_key", "mirror_drain",
 	"marker pack-merge", "marker tail-fill", "marker gc", "marker trim-check", "marker orphan", "marker reclaim",
 	"marker purge", "marker bucket-sweep", "state auditors/",
-	"state cleaned/", "state cursors/", "state deleted/", "state drain/", "state forgotten/", "state generation",
+	"state cleaned/", "state cursors/", "state deleted/", "state drain/", "state workers/", "state forgotten/", "state generation",
 	"state journal/", "state kafka/", "state kept/", "state local/", "state members/", "state purge/", "state rebuild/",
 	"state retention/", "state session", "state stalls/", "state stranded/", "state witness", "state writers/",
 	"state txn/cut/", "state txn/ids/", "state txn/lost/", "state txn/owners/", "state txn/pending/", "state txn/series/",

@@ -95,7 +95,8 @@ func (p *process) listen(ctx context.Context) (serve func(*localtier.Writer, cat
 	if err != nil {
 		return nil, nil, err
 	}
-	parts := broker.Parts{Catalog: p.catalog, Reader: reader, Classes: p.classes, Trimmer: p.catalog, Streams: streamops.New(p.catalog, p.classes, reader)}
+	streams := streamops.New(p.catalog, p.classes, reader)
+	parts := broker.Parts{Catalog: p.catalog, Reader: reader, Classes: p.classes, Trimmer: streams.Trimmer(), Streams: streams}
 	remote := &httpapi.Remote{Transport: transport{p}}
 	if plant := s.cfg.Hooks.Broker; plant != nil {
 		plant(&parts, remote)

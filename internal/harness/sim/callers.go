@@ -58,11 +58,16 @@ type reply struct {
 }
 
 // do sends a request for a path below the client's stream.
-func (c *httpClient) do(method, path, body string, header http.Header) (r reply) {
+func (c *httpClient) do(method, path, body string, header http.Header) reply {
+	return c.send(method, strings.TrimSuffix("streams/"+url.PathEscape(c.stream)+"/"+path, "/"), body, header)
+}
+
+// send sends a request for a path below /v1.
+func (c *httpClient) send(method, path, body string, header http.Header) (r reply) {
 	ctx, cancel := context.WithTimeout(c.p.ctx, c.p.sim.cfg.slow.patience+2*time.Second+time.Duration(c.rng.Int64N(int64(12*time.Second))))
 	defer cancel()
 	r.end.Code = codeNoResponse
-	target := strings.TrimSuffix(fmt.Sprintf("w%d/v1/streams/%s/%s", 1+c.rng.IntN(c.p.sim.cfg.Writers), url.PathEscape(c.stream), path), "/")
+	target := fmt.Sprintf("w%d/v1/%s", 1+c.rng.IntN(c.p.sim.cfg.Writers), path)
 	req, err := http.NewRequestWithContext(ctx, method, target, strings.NewReader(body))
 	if err != nil {
 		c.p.sim.check.violated(ruleStart, "%s: %v", c.p.name, err)

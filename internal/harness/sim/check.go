@@ -61,7 +61,8 @@ type checker struct {
 	pinnedUntil time.Time // a scenario allows no shard to move before this
 
 	pending   []func() // checks that need the final history
-	salvaging bool     // an append of salvage is in flight
+	prefix    prefixLedger
+	salvaging bool // an append of salvage is in flight
 
 	mu       sync.Mutex // findings, exempted
 	findings []Finding

@@ -82,7 +82,9 @@ type Config struct {
 	backups backupLoad
 	// deletes: their clients are deleteCallers.
 	deletes bool
-	forgets bool // GCMaxAge is short in every seed
+	// prefixCursor replaces them with the members of a prefix cursor (WithPrefixCursor).
+	prefixCursor bool
+	forgets      bool // GCMaxAge is short in every seed
 	// finishes is how often a stream is deleted and then left alone, so that it can be forgotten.
 	finishes int
 	// takerDelay widens the windows before and after a taker's claim.

@@ -33,6 +33,9 @@ func (c *Config) callers() map[string]func(*httpClient) {
 	if c.deletes {
 		return deleteCallers
 	}
+	if c.prefixCursor {
+		return prefixCallers
+	}
 	return callers
 }
 

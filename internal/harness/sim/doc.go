@@ -49,6 +49,7 @@
 //	brokers.go       writers that serve HTTP; network.go their requests as steps;
 //	                 callers.go their clients; checkcallers.go the rules for those
 //	deletes.go       their clients that delete a stream during conditional appends
+//	prefixmember.go  the members of a prefix cursor; checkprefix.go their rule
 //	topics.go        writers that serve topics and a group; topicclient.go their requests as steps
 //	producer.go      their producers; topicadmin.go their operator; member.go their consumers, with
 //	                 memberclassic.go and memberconsumer.go the two group protocols

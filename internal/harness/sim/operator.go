@@ -63,7 +63,7 @@ func (s *Sim) operatorTrim() {
 		succeeded := s.check.beginCut(stream, at)
 		var trimmed catalog.Stream
 		err := dbsession.Run(ctx, p.catalog, func(ctx context.Context) (err error) {
-			trimmed, err = p.catalog.TrimStream(ctx, stream, at)
+			trimmed, err = p.trimmer().TrimStream(ctx, stream, at)
 			return err
 		})
 		if err == nil {
@@ -105,7 +105,7 @@ func (s *Sim) removeStream(stream string, purge bool) {
 			return err
 		}
 		err := dbsession.Run(ctx, p.catalog, func(ctx context.Context) error {
-			deleted, err := p.catalog.DeleteStream(ctx, stream)
+			deleted, err := p.trimmer().DeleteStream(ctx, stream)
 			if err != nil {
 				return err
 			}

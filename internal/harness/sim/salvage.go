@@ -68,6 +68,7 @@ func (k *checker) isLeftBehind(r *record) bool {
 func (k *checker) beginCut(stream string, below segment.Pos) (succeeded func()) {
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
+	k.prefix.cuts++
 	era := k.era()
 	var covered []*record
 	for _, r := range k.model.records {

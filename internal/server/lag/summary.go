@@ -20,7 +20,7 @@ const (
 	Cursor = "cursor"
 )
 
-// Consumer is a group in a topic, or a cursor in a stream.
+// Consumer is a group in a topic, or a cursor in a stream or in a prefix, which is followed by "*".
 type Consumer struct{ Kind, Name, Source string }
 
 func (c Consumer) hash() string {
@@ -106,7 +106,11 @@ func (m *Monitor) measure(ctx context.Context, r access.Rights, q groups.LagQuer
 		page, cursors.After, err = m.broker.CursorLags(ctx, cursors)
 		for _, c := range page {
 			lag := streamops.Lag{Records: c.Lag, Seconds: c.LagSeconds, Estimated: c.Estimated}
-			all = append(all, Series{Consumer: Consumer{Cursor, c.Name, c.Stream}, LagTotal: lag.Total()})
+			consumer := Consumer{Cursor, c.Name, c.Stream}
+			if c.Prefix != nil {
+				consumer.Source = *c.Prefix + "*"
+			}
+			all = append(all, Series{Consumer: consumer, LagTotal: lag.Total()})
 		}
 	}
 	return all, err

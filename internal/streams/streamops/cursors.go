@@ -114,13 +114,16 @@ func decodeCursor(rec *catalog.StateRecord) (cursor, error) {
 	return c, nil
 }
 
-// EachCursor visits every cursor with its stored position, and the change that deletes it unless it
+// EachCursor visits every stream cursor with its stored position, and the change that deletes it unless it
 // has moved since. An unreadable cursor has the position zero.
 func EachCursor(ctx context.Context, state catalog.StateStore, visit func(stream string, next segment.Pos, remove catalog.StateChange) error) error {
 	for after, more := "", true; more; {
 		page, err := state.ListState(ctx, cursorsPrefix, after, batchSize)
 		for i := 0; err == nil && i < len(page.Records); i++ {
 			r := &page.Records[i]
+			if strings.HasPrefix(r.Key, prefixCursorKeys) {
+				return nil // those follow all stream cursors
+			}
 			c, _ := decodeCursor(r)
 			after, err = r.Key, visit(c.id.Stream, c.Next, catalog.StateChange{Key: r.Key, Expect: r.Version, Delete: true})
 		}
@@ -238,7 +241,7 @@ func (m *Manager) createCursor(ctx context.Context, id CursorID, exists func() e
 	if err != nil {
 		return segment.Pos{}, err
 	}
-	return plan.LiveFrom, m.saveCursorDurably(ctx, &cursor{id: id, Next: plan.LiveFrom})
+	return plan.LiveFrom, m.saveCursor(ctx, &cursor{id: id, Next: plan.LiveFrom})
 }
 
 // End makes ResetCursor skip all uploaded rows.

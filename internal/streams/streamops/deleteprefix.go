@@ -59,7 +59,7 @@ func (d *prefixDelete) deleteRemaining(ctx context.Context) error {
 			return true, nil
 		}
 		var err error
-		if len(batch) == batchSize { // only now is it known not to be the last
+		if len(batch) == deleteBatchSize { // only now is it known not to be the last
 			err = d.deleteListed(ctx, batch)
 			batch = nil
 		}

@@ -8,6 +8,8 @@
 //	retention/protected          the prefixes with deletion protection
 //	arrivals/<chain>             when the chain's rows arrived
 //	cursors/<hex stream>/<name>  one cursor
+//	cursors/~<hex prefix>/<name> one prefix cursor
+//	workers/…                    the leases of its members
 //	expiry/<chain>               how far expiry has got; losing it only costs a scan
 //
 // Rows are deleted by ordinary trims. The auditor removes their bytes as for any other trim.

@@ -300,7 +300,7 @@ func (e *expiry) scanRefs(ctx context.Context, row *catalog.ChainRow, w window) 
 		return nil
 	}
 	for from < below {
-		limit := int(min(below-from, batchSize)) // refs end at distinct seqs
+		limit := int(min(below-from, deleteBatchSize)) // refs end at distinct seqs
 		refs, err := e.cat.ChainRefs(ctx, row.Chain, from, limit)
 		if err != nil {
 			return err
@@ -311,6 +311,9 @@ func (e *expiry) scanRefs(ctx context.Context, row *catalog.ChainRow, w window) 
 		refs = slices.DeleteFunc(refs, func(r catalog.Ref) bool { return r.Last >= below })
 		if err := e.visitRefs(ctx, row, refs, w); err != nil {
 			return err
+		}
+		if w.isFilledBy(refs) { // so no other ref has a row in it
+			return nil
 		}
 	}
 	for after := (*catalog.Ref)(nil); ; {
@@ -323,6 +326,17 @@ func (e *expiry) scanRefs(ctx context.Context, row *catalog.ChainRow, w window) 
 		}
 		after = &refs[len(refs)-1]
 	}
+}
+
+// isFilledBy reports whether refs that end within the window have a row for each of its seqs.
+func (w window) isFilledBy(refs []catalog.Ref) bool {
+	var rows uint64
+	for i := range refs {
+		if refs[i].First >= w.from && refs[i].Kind != catalog.RefLost {
+			rows += refs[i].Rows
+		}
+	}
+	return rows == uint64(w.below-w.from)
 }
 
 func (e *expiry) visitRefs(ctx context.Context, row *catalog.ChainRow, refs []catalog.Ref, w window) error {

@@ -277,15 +277,19 @@ func (m *Manager) arrivalOf(ctx context.Context, stream string, row segment.Pos,
 	if err != nil {
 		return time.Time{}, err
 	}
+	return m.arrivalIn(ctx, chain, row.Seq, reloaded)
+}
+
+func (m *Manager) arrivalIn(ctx context.Context, chain segment.Chain, seq segment.Seq, reloaded map[segment.Chain]bool) (_ time.Time, err error) {
 	times, ok := m.lag.arrivals.get(chain)
-	if !ok || times.timeOf(row.Seq).IsZero() && !reloaded[chain] {
+	if !ok || times.timeOf(seq).IsZero() && !reloaded[chain] {
 		if times, err = m.arrivalsOf(ctx, chain); err != nil {
 			return time.Time{}, err
 		}
 		reloaded[chain] = true
 		m.lag.arrivals.put(chain, times, 1)
 	}
-	return times.timeOf(row.Seq), nil
+	return times.timeOf(seq), nil
 }
 
 // chainOf returns shard 0 for an epoch that does not exist.

@@ -33,7 +33,7 @@ func EachStream(ctx context.Context, cat StreamLister, prefix, after string, f f
 		}
 	}
 	for {
-		page, err := cat.Streams(ctx, after, batchSize)
+		page, err := cat.Streams(ctx, after, deleteBatchSize)
 		if err != nil {
 			return err
 		}
@@ -46,7 +46,7 @@ func EachStream(ctx context.Context, cat StreamLister, prefix, after string, f f
 			}
 			after = page[i].Name
 		}
-		if len(page) < batchSize {
+		if len(page) < deleteBatchSize {
 			return nil
 		}
 	}

@@ -18,6 +18,9 @@ var ErrInvalid = errors.New("invalid argument")
 // batchSize is how many refs or streams are read, or trimmed, in one catalog operation.
 const batchSize = 1000
 
+// deleteBatchSize replaces it for the streams of a prefix and for expiry, where each batch has a fixed cost.
+const deleteBatchSize = 2000
+
 // Manager runs the operations. It is safe for concurrent use, also by several processes.
 type Manager struct {
 	cat     catalog.Catalog
@@ -35,7 +38,8 @@ type Manager struct {
 
 // New returns a Manager. Rules and expiry work with a nil reader.
 func New(cat catalog.Catalog, classes objstore.Classes, reader *coldload.Reader) *Manager {
-	m := &Manager{cat: cat, state: cat, classes: classes, reader: reader}
+	m := &Manager{state: cat, classes: classes, reader: reader}
+	m.cat = markingCatalog{cat, m}
 	m.SizeCaches(CacheSizes{ExpiryBytes: DefaultExpiryCacheBytes, LagBytes: DefaultLagCacheBytes})
 	return m
 }

@@ -1,0 +1,281 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/streams/streamops"
+	"github.com/strandline/strandline/segment"
+)
+
+// PrefixFollow selects the rows of all streams whose name starts with Prefix, within the caller's limits.
+type PrefixFollow struct {
+	Prefix string
+	Since  time.Time
+	Limit  int  // 0 is no limit
+	Follow bool // wait for new rows
+	// FromEnd starts with the Tail newest rows of the current epoch, instead of the oldest ones.
+	FromEnd bool
+	Tail    int
+	// After is a position that an earlier call has sent. It overrides FromEnd.
+	After string
+}
+
+// FollowPrefix is the read of a prefix cursor without a stored position. It calls send with batches of rows,
+// each stream in order, and the position after them. The first batch is empty, and so are heartbeats.
+// It omits rows that are deleted before it reaches them.
+func (s *Session) FollowPrefix(ctx context.Context, q PrefixFollow, send func(rows [][]Row, position string) error) error {
+	rights, err := s.Rights(access.View)
+	if err := cmp.Or(err, streamops.CheckPrefix(q.Prefix)); err != nil {
+		return err
+	}
+	f := &prefixFollower{
+		Session: s.askingOwners(), allowed: rights.Streams, queues: s.newPrefixQueues(), send: send, left: cmp.Or(q.Limit, math.MaxInt),
+		options: tailOptions{prefix: q.Prefix, since: q.Since, waits: q.Follow, skipExpired: true},
+	}
+	defer f.queues.close()
+	if f.at, err = f.startOf(ctx, &q); err != nil {
+		return err
+	}
+	if err := f.flush(nil); err != nil {
+		return err
+	}
+	defer func() { s.stoppedAtOpen.Store(f.StoppedAtTransaction()) }()
+	for {
+		if finished, err := f.readEpoch(ctx); err != nil || !finished {
+			return err
+		}
+		if more, err := f.nextEpoch(ctx); err != nil || !more {
+			return err
+		}
+	}
+}
+
+// prefixFollower is one call of FollowPrefix.
+type prefixFollower struct {
+	*Session
+	options tailOptions
+	allowed access.Prefixes
+	queues  *prefixQueues
+	at      *streamops.Receipt // has every shard, in order
+	left    int                // rows until the limit
+	send    func([][]Row, string) error
+	flushed time.Time
+}
+
+func startOfEpoch(top *catalog.Topology) *streamops.Receipt {
+	at := &streamops.Receipt{Epoch: top.Epoch}
+	for shard := range segment.Shard(top.Shards) {
+		at.Shards = append(at.Shards, streamops.ShardReceipt{Shard: shard, At: streamops.PublishedPosition(1)})
+	}
+	return at
+}
+
+func (s *Session) readableEpochs(ctx context.Context) ([]catalog.Topology, error) {
+	tops, err := s.streams.EpochsAfter(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	if len(tops) == 0 {
+		return nil, ErrNoEpoch
+	}
+	return tops, nil
+}
+
+func (f *prefixFollower) startOf(ctx context.Context, q *PrefixFollow) (*streamops.Receipt, error) {
+	if q.FromEnd && q.After == "" {
+		return f.beforeLastRows(ctx, q.Tail)
+	}
+	tops, err := f.readableEpochs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if q.After == "" {
+		return startOfEpoch(&tops[0]), nil
+	}
+	if at, ok := streamops.ParseReceipt(q.After); ok && at.Generation == 0 {
+		sameShard := func(a, b streamops.ShardReceipt) bool { return a.Shard == b.Shard }
+		if top := catalog.EpochIn(tops, at.Epoch); top != nil && slices.EqualFunc(at.Shards, startOfEpoch(top).Shards, sameShard) {
+			return at, nil
+		}
+	}
+	return nil, fmt.Errorf("%w: after=%.64q: use a position that a follow of a prefix in this deployment has sent", ErrInvalid, q.After)
+}
+
+// prefixEnds returns the end of every chain of the newest epoch.
+func (s *Session) prefixEnds(ctx context.Context, prefix string) (*streamops.Receipt, error) {
+	tops, err := s.readableEpochs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ends := startOfEpoch(&tops[len(tops)-1])
+	for i := range ends.Shards {
+		end := &ends.Shards[i]
+		if end.At, err = s.newPrefixTail(tailOptions{prefix: prefix}, nil, ends.Chain(end.Shard), end.At, nil).seekEnd(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return ends, nil
+}
+
+// maxPrefixTail bounds the rowMarks that are kept for each chain.
+const maxPrefixTail = 100_000
+
+// rowMark is a row's place in its chain and in time.
+type rowMark struct {
+	seq  segment.Seq
+	time int64
+}
+
+// beforeLastRows returns the position before n rows. Shards have no common order, so timestamps decide between them.
+func (f *prefixFollower) beforeLastRows(ctx context.Context, n int) (*streamops.Receipt, error) {
+	if n > maxPrefixTail {
+		return nil, fmt.Errorf("%w: a prefix's tail is limited to %d rows; use since instead", ErrInvalid, maxPrefixTail)
+	}
+	at, err := f.prefixEnds(ctx, f.options.prefix)
+	if err != nil || n == 0 {
+		return at, err
+	}
+	last := make([][]rowMark, len(at.Shards))
+	for i, end := range at.Shards {
+		if last[i], err = f.lastRows(ctx, at.Chain(end.Shard), end.At, n); err != nil {
+			return nil, err
+		}
+	}
+	for ; n > 0; n-- {
+		newest := -1
+		for i, rows := range last {
+			if len(rows) > 0 && (newest < 0 || rows[len(rows)-1].time > last[newest][len(last[newest])-1].time) {
+				newest = i
+			}
+		}
+		if newest < 0 {
+			break
+		}
+		rest, start := len(last[newest])-1, &at.Shards[newest].At
+		*start, last[newest] = start.In(start.Term, last[newest][rest].seq), last[newest][:rest]
+	}
+	return at, nil
+}
+
+// lastRows returns at least the last n selected rows before end, or all. It reads ever longer parts of the chain, newest first.
+func (f *prefixFollower) lastRows(ctx context.Context, chain segment.Chain, end streamops.ShardPosition, n int) (rows []rowMark, _ error) {
+	const firstSeqs, growth = 1024, 8
+	o := f.options
+	o.waits = false
+	for before, seqs := end.Next, segment.Seq(firstSeqs); before > 1 && len(rows) < n; seqs *= growth {
+		from := before - min(seqs, before-1)
+		var found []rowMark
+		t := f.newPrefixTail(o, f.allowed, chain, end.In(end.Term, from), eachRow(func(row *Row) bool {
+			if row.Seq < before {
+				found = append(found[max(len(found)-n, 0):], rowMark{row.Seq, row.Time})
+			}
+			return row.Seq < before
+		}))
+		if _, err := t.run(ctx); err != nil && !IsAny(err, errLimit) {
+			return nil, err
+		}
+		rows, before = append(found, rows...), from
+	}
+	return rows, nil
+}
+
+func (f *prefixFollower) flush(rows [][]Row) error {
+	f.flushed = time.Now()
+	return f.send(rows, f.at.String())
+}
+
+// readEpoch reports whether it has sent every row of a closed epoch.
+func (f *prefixFollower) readEpoch(ctx context.Context) (finished bool, _ error) {
+	defer f.queues.dropAll()
+	for _, from := range f.at.Shards {
+		chain := f.at.Chain(from.Shard)
+		f.queues.start(ctx, chain, func(out tailOutput) *prefixTail { return f.newPrefixTail(f.options, f.allowed, chain, from.At, out) })
+	}
+	for f.left > 0 {
+		f.queues.snapshot()
+		sent, err := f.sendQueued()
+		if err != nil {
+			return false, err
+		}
+		if sent {
+			continue
+		}
+		ends := map[tailEnd]int{}
+		for _, q := range f.queues.inOrder() {
+			if q.seen.err != nil {
+				return false, fmt.Errorf("read shard %d: %w", q.chain.Shard, q.seen.err)
+			}
+			ends[q.seen.end]++
+		}
+		if ends[tailRunning] == 0 {
+			f.stoppedAtOpen.Store(ends[tailHeld] > 0)
+			return ends[tailFinished] == len(f.at.Shards), nil
+		}
+		if err := f.wait(ctx, f.queues.wake, HeartbeatEvery); err != nil {
+			return false, err
+		}
+	}
+	return false, nil
+}
+
+func (f *prefixFollower) sendQueued() (sent bool, _ error) {
+	rows, _ := f.queues.take(f.left)
+	for _, q := range f.queues.byChain {
+		if q.drained() {
+			q.from = q.seen.passed
+		}
+		f.at.Shards[q.chain.Shard].At = q.from
+	}
+	if len(rows) == 0 {
+		return false, nil
+	}
+	for _, some := range rows {
+		f.left -= len(some)
+	}
+	return true, f.flush(rows)
+}
+
+// wait returns after a signal or a time, and sends a heartbeat if one is due.
+func (f *prefixFollower) wait(ctx context.Context, wake <-chan struct{}, limit time.Duration) error {
+	select {
+	case <-wake:
+	case <-time.After(min(limit, HeartbeatEvery-time.Since(f.flushed))):
+	case <-f.opts.Stopping:
+		return fmt.Errorf("%w: reconnect to this or another server and resume after the last position", ErrStopping)
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	wakeup.Yield(ctx)
+	if time.Since(f.flushed) < HeartbeatEvery {
+		return nil
+	}
+	return f.flush(nil)
+}
+
+// nextEpoch reports false if there is none yet, and the follower does not wait.
+func (f *prefixFollower) nextEpoch(ctx context.Context) (bool, error) {
+	for {
+		later, err := f.streams.EpochsAfter(ctx, f.at.Epoch)
+		if err != nil {
+			return false, err
+		}
+		if len(later) > 0 {
+			f.at = startOfEpoch(&later[0])
+			return true, nil
+		}
+		if !f.options.waits {
+			return false, nil
+		}
+		if err := f.wait(ctx, nil, f.opts.FollowPoll/4); err != nil {
+			return false, err
+		}
+	}
+}

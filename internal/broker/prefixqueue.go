@@ -1,0 +1,262 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/streams/streamops"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// queuePageBytes is the size at which a queue's page is complete.
+	queuePageBytes = 128 << 10
+	// queuedRowBytes is what a row costs besides its bytes.
+	queuedRowBytes = 128
+	// Every queue may hold one page. It reads further ahead while its consumer and the process are below these limits.
+	consumerQueueBytes = 4 << 20
+	processQueueBytes  = 32 << 20
+	// scansPerConsumer is low, because a scan with less memory downloads a pack more often.
+	scansPerConsumer = 2
+)
+
+// prefixQueues reads several chains for one consumer of a prefix, each in a goroutine that outlives the
+// consumer's requests. A waiting consumer thus keeps its requests to the owners, and one that is
+// catching up keeps its scans. One goroutine at a time may call the methods.
+type prefixQueues struct {
+	byChain map[segment.Chain]*prefixQueue
+	wake    chan struct{} // signalled when a queue has rows or has ended
+	scans   chan struct{}
+	running sync.WaitGroup
+	turn    int // rotates the chain that a batch starts with
+
+	mu      sync.Mutex // guards bytes, and the state of each queue
+	bytes   int64
+	process *atomic.Int64
+}
+
+func (b *Broker) newPrefixQueues() *prefixQueues {
+	return &prefixQueues{
+		byChain: map[segment.Chain]*prefixQueue{}, wake: make(chan struct{}, 1),
+		scans: make(chan struct{}, scansPerConsumer), process: &b.queuedBytes,
+	}
+}
+
+// prefixQueue has the rows that one prefixTail has read ahead.
+type prefixQueue struct {
+	all   *prefixQueues
+	chain segment.Chain
+	stop  context.CancelFunc
+	room  chan struct{}
+	state queueState
+
+	// Only the consumer uses these.
+	from streamops.ShardPosition // where the first page begins
+	seen queueState              // as of the last snapshot
+
+	// Only the goroutine uses these.
+	filling queuePage
+	buffer  []byte // for the bytes of rows
+}
+
+type queueState struct {
+	pages   []queuePage
+	passed  streamops.ShardPosition // follows all pages
+	end     tailEnd
+	err     error
+	skipped bool
+	stopped bool
+}
+
+// queuePage has rows of one history.
+type queuePage struct {
+	rows  []Row
+	end   streamops.ShardPosition
+	bytes int64
+}
+
+func signal(ch chan struct{}) {
+	select {
+	case ch <- struct{}{}:
+	default:
+	}
+}
+
+// start reads a chain from a position. newTail returns the reader for an output.
+func (qs *prefixQueues) start(ctx context.Context, chain segment.Chain, newTail func(tailOutput) *prefixTail) {
+	q := &prefixQueue{all: qs, chain: chain, room: make(chan struct{}, 1)}
+	t := newTail(q)
+	t.scans, q.from, q.state.passed, q.seen.passed = qs.scans, t.at, t.at, t.at
+	if t.skipLost {
+		t.skipped = func() { qs.locked(func() { q.state.skipped = true }) }
+	}
+	ctx, q.stop = context.WithCancel(wakeup.Of(ctx).Start(context.Background(), "chain "+chain.String()))
+	qs.byChain[chain] = q
+	qs.running.Go(func() {
+		wakeup.Yield(ctx)
+		end, err := t.run(ctx)
+		qs.locked(func() { q.state.end, q.state.err = end, err })
+		signal(qs.wake)
+	})
+}
+
+func (qs *prefixQueues) locked(f func()) {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	f()
+}
+
+func (qs *prefixQueues) countLocked(bytes int64) {
+	qs.bytes += bytes
+	qs.process.Add(bytes)
+}
+
+// drop discards a queue. Its goroutine ends soon after.
+func (qs *prefixQueues) drop(q *prefixQueue) {
+	delete(qs.byChain, q.chain)
+	q.stop()
+	qs.locked(func() {
+		for _, p := range q.state.pages {
+			qs.countLocked(-p.bytes)
+		}
+		q.state.pages, q.state.stopped = nil, true
+	})
+}
+
+func (qs *prefixQueues) dropAll() {
+	for _, q := range qs.inOrder() {
+		qs.drop(q)
+	}
+}
+
+func (qs *prefixQueues) close() {
+	qs.dropAll()
+	qs.running.Wait()
+}
+
+func (qs *prefixQueues) inOrder() []*prefixQueue {
+	queues := make([]*prefixQueue, 0, len(qs.byChain))
+	for _, q := range qs.byChain {
+		queues = append(queues, q)
+	}
+	slices.SortFunc(queues, func(a, b *prefixQueue) int { return int(a.chain.Shard) - int(b.chain.Shard) })
+	return queues
+}
+
+// snapshot fixes what the consumer sees of each queue until the next call.
+func (qs *prefixQueues) snapshot() {
+	select {
+	case <-qs.wake:
+	default:
+	}
+	qs.locked(func() {
+		for _, q := range qs.byChain {
+			q.seen = q.state
+		}
+	})
+}
+
+// take removes up to limit rows of the snapshot, and returns the queues that they came from.
+func (qs *prefixQueues) take(limit int) (rows [][]Row, taken []*prefixQueue) {
+	queues := qs.inOrder()
+	qs.turn++
+	for i := range queues {
+		q := queues[(qs.turn+i)%len(queues)]
+		if limit > 0 && len(q.seen.pages) > 0 {
+			taken = append(taken, q)
+		}
+		for limit > 0 && len(q.seen.pages) > 0 {
+			some := q.takePage(limit)
+			rows, limit = append(rows, some), limit-len(some)
+		}
+	}
+	for _, q := range queues {
+		signal(q.room)
+	}
+	return rows, taken
+}
+
+func (q *prefixQueue) takePage(limit int) []Row {
+	q.all.mu.Lock()
+	defer q.all.mu.Unlock()
+	page := &q.state.pages[0]
+	rows := page.rows[:min(limit, len(page.rows))]
+	if page.rows = page.rows[len(rows):]; len(page.rows) > 0 {
+		q.from = page.end.In(page.end.Term, rows[len(rows)-1].Seq+1)
+		return rows
+	}
+	q.from = page.end
+	q.all.countLocked(-page.bytes)
+	*page = queuePage{}
+	if q.state.pages, q.seen.pages = q.state.pages[1:], q.seen.pages[1:]; len(q.seen.pages) == 0 {
+		q.from = q.seen.passed
+	}
+	return rows
+}
+
+// drained reports whether the snapshot has no row left.
+func (q *prefixQueue) drained() bool { return len(q.seen.pages) == 0 }
+
+// takeSkipped reports whether the queue has skipped rows since the last call.
+func (q *prefixQueue) takeSkipped() (skipped bool) {
+	q.all.locked(func() { skipped, q.state.skipped = q.state.skipped, false })
+	return skipped
+}
+
+// row implements tailOutput.
+func (q *prefixQueue) row(ctx context.Context, row *Row, at streamops.ShardPosition) error {
+	size := len(row.Txn) + len(row.Payload)
+	if size > cap(q.buffer)-len(q.buffer) {
+		q.buffer = make([]byte, 0, max(size, int(min(2*q.filling.bytes, queuePageBytes/4))))
+	}
+	kept := *row
+	kept.Txn, kept.Payload = q.keep(row.Txn), q.keep(row.Payload)
+	q.filling.rows = append(q.filling.rows, kept)
+	if q.filling.bytes += int64(size + queuedRowBytes); q.filling.bytes < queuePageBytes {
+		return nil
+	}
+	rows := len(q.filling.rows)
+	err := q.passed(ctx, at)
+	q.filling.rows = make([]Row, 0, rows) // the next page is probably as long
+	return err
+}
+
+func (q *prefixQueue) keep(b []byte) []byte {
+	if len(b) == 0 {
+		return b[:0:0]
+	}
+	q.buffer = append(q.buffer, b...)
+	return q.buffer[len(q.buffer)-len(b) : len(q.buffer) : len(q.buffer)]
+}
+
+// passed implements tailOutput. It completes the current page, and then waits until there is room for another.
+func (q *prefixQueue) passed(ctx context.Context, at streamops.ShardPosition) error {
+	page := q.filling
+	q.filling, page.end = queuePage{}, at
+	q.all.locked(func() {
+		if q.state.passed = at; len(page.rows) > 0 && !q.state.stopped {
+			q.state.pages = append(q.state.pages, page)
+			q.all.countLocked(page.bytes)
+		}
+	})
+	if len(page.rows) == 0 {
+		return nil
+	}
+	for signal(q.all.wake); !q.hasRoom(); wakeup.Yield(ctx) {
+		select {
+		case <-q.room:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
+
+func (q *prefixQueue) hasRoom() bool {
+	q.all.mu.Lock()
+	defer q.all.mu.Unlock()
+	return len(q.state.pages) == 0 || q.all.bytes < consumerQueueBytes && q.all.process.Load() < processQueueBytes
+}
