@@ -104,10 +104,11 @@ func (s *Session) appendManyHere(ctx context.Context, appends []Append, indexes 
 		byShard[shard] = append(byShard[shard], i)
 	}
 	var running sync.WaitGroup
+	left := len(byShard)
 	for _, group := range byShard {
-		if len(byShard) == 1 { // as in the Go client's combined requests
+		if left--; left == 0 { // a new goroutine would first have to grow its stack
 			s.appendToShard(ctx, appends, group, results)
-			return
+			break
 		}
 		running.Go(func() { s.appendToShard(ctx, appends, group, results) })
 	}

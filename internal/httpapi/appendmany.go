@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
 )
 
 const maxAppends = broker.MaxAppends
@@ -25,6 +26,7 @@ type parsedAppends struct {
 	appends    []broker.Append
 	assumedUTC bool // a row's time had no zone
 	report     eventReport
+	spareRows  []segment.Row // lets appends of one row each share an allocation
 }
 
 // appendResult holds either the rows' position or an error.
@@ -189,7 +191,7 @@ func parserOf(r *http.Request, q url.Values, session *broker.Session, keyed bool
 // parseAppends splits a body into appends. Their rows refer to the body, and may change it.
 // expected is the number of appends to allocate for.
 func parseAppends(body []byte, expected int, ndjson, keyed bool) (parsedAppends, error) {
-	p := parsedAppends{appends: make([]broker.Append, 0, expected)}
+	p := parsedAppends{appends: make([]broker.Append, 0, expected), spareRows: make([]segment.Row, expected)}
 	streams, producers := make(map[string]bool, expected), make(map[string]bool, expected)
 	for line := 1; len(body) > 0; {
 		if len(p.appends) == maxAppends {
@@ -232,7 +234,16 @@ func (p *parsedAppends) cutAppend(body []byte, headerLine int, ndjson bool) (a b
 	if h.IfLast != nil {
 		a.IfLast = *h.IfLast
 	}
-	rows, assumedUTC, err := parseRows(ndjson, body, headerLine+1, h.Rows)
-	a.Rows, p.assumedUTC = rows, p.assumedUTC || assumedUTC
+	a.Rows = p.newRows(h.Rows)
+	assumedUTC, err := parseRows(a.Rows, ndjson, body, headerLine+1)
+	p.assumedUTC = p.assumedUTC || assumedUTC
 	return a, rest, err
+}
+
+func (p *parsedAppends) newRows(n int) (rows []segment.Row) {
+	if n > len(p.spareRows) {
+		return make([]segment.Row, n)
+	}
+	rows, p.spareRows = p.spareRows[:n:n], p.spareRows[n:]
+	return rows
 }

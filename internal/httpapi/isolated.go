@@ -29,6 +29,7 @@ func (s *server) unlessIsolated(route route, next http.Handler) http.Handler {
 	}
 	signal := s.Broker.Options().Serving
 	streams := route.Scope == ScopeRead && route.gives != jsonType
+	appendsRows := route.Scope == ScopeAppend && route.Pattern != logsPattern
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		serving := signal()
 		if serving.Err() != nil {
@@ -38,6 +39,9 @@ func (s *server) unlessIsolated(route route, next http.Handler) http.Handler {
 		ctx, cancel := context.WithCancelCause(r.Context())
 		defer cancel(nil)
 		defer context.AfterFunc(serving, func() { cancel(isolation.ErrIsolated) })()
+		if appendsRows {
+			ctx = &appendContext{ctx, cancel}
+		}
 		next.ServeHTTP(w, r.WithContext(ctx))
 		if streams && endedByIsolation(ctx) {
 			panic(http.ErrAbortHandler) // the response must not look complete

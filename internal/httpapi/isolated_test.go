@@ -6,7 +6,9 @@ import (
 	"log/slog"
 	"net/http"
 	"strconv"
+	"strings"
 	"testing"
+	"testing/synctest"
 
 	sdk "github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
@@ -63,6 +65,22 @@ func TestIsolatedWriterSendsClientsElsewhere(t *testing.T) {
 	s.must(err)
 	_, err = c.Append(t.Context(), names[1], []segment.Row{{Payload: []byte("x")}}, sdk.AppendOptions{})
 	s.must(err)
+}
+
+func TestAutomaticWriterLimitsTheTimeOfAnAppend(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newStorage(t, 1)
+		s.open(false)
+		defer func() { s.must(s.writer.Close(t.Context())) }()
+		routes := handlerOf(setup{
+			Writer: hungWriter{s.writer, func() {}}, Serving: t.Context, Catalog: s.cat, Epoch: 1, Shards: 1, AutoAddress: "http://self",
+		})
+		rec, _ := do(t, routes, http.MethodPost, "/v1/streams/s/rows", "text/plain", strings.NewReader("x"))
+		if rec.Code != http.StatusServiceUnavailable || !strings.Contains(rec.Body.String(), `"code":"timeout"`) {
+			t.Errorf("%d %s", rec.Code, rec.Body)
+		}
+	})
 }
 
 func TestWritersReportWhetherTheyHaveTheCatalog(t *testing.T) {

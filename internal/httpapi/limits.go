@@ -81,13 +81,35 @@ func (s *server) unary(next http.HandlerFunc) http.Handler {
 
 func serveUnary(places *memlimit.Pool, next http.HandlerFunc, w http.ResponseWriter, r *http.Request) {
 	if !take(places, accountOf(w), func() {
+		writeWithin(w, unaryTime+writeTime)
+		if ctx, ok := r.Context().(*appendContext); ok {
+			defer time.AfterFunc(unaryTime, ctx.expire).Stop()
+			next(w, r)
+			return
+		}
 		ctx, cancel := context.WithTimeout(r.Context(), unaryTime)
 		defer cancel()
-		writeWithin(w, unaryTime+writeTime)
 		next(w, r.WithContext(ctx))
 	}) {
 		busy(w)
 	}
+}
+
+// appendContext is a context that serveUnary can end itself. Deriving another one for the time limit
+// would cost a one-row append 4% of its CPU time.
+type appendContext struct {
+	context.Context
+	cancel context.CancelCauseFunc
+}
+
+func (c *appendContext) expire() { c.cancel(context.DeadlineExceeded) }
+
+func (c *appendContext) Err() error {
+	err := c.Context.Err()
+	if err != nil && errors.Is(context.Cause(c.Context), context.DeadlineExceeded) {
+		return context.DeadlineExceeded
+	}
+	return err
 }
 
 // reading bounds those under way; their time is the client's, as long as it takes rows.

@@ -129,18 +129,17 @@ func badRecord(d *rowformat.Decoder, body []byte, at rowformat.Place, err error)
 
 // parseRows reads one stream's rows of a multi-stream body: exactly one per line, as envelopes or
 // payloads. Rows refer to the body, and may change it. Errors number the lines from first.
-func parseRows(ndjson bool, body []byte, first, lines int) (rows []segment.Row, assumedUTC bool, _ error) {
+func parseRows(rows []segment.Row, ndjson bool, body []byte, first int) (assumedUTC bool, _ error) {
 	d := rowformat.Decoder{Format: rowformat.Lines}
 	if ndjson {
 		d.Format = rowformat.Envelope
 	}
-	rows = make([]segment.Row, lines)
 	for n := range rows {
 		var line []byte
 		line, body, _ = bytes.Cut(body, []byte{'\n'})
 		if ok, err := d.Decode(line, &rows[n]); !ok {
-			return nil, false, fmt.Errorf("%w: line %d: %w; send text/plain to store JSON lines as they are", broker.ErrInvalid, first+n, cmp.Or(err, errors.New("not a row")))
+			return false, fmt.Errorf("%w: line %d: %w; send text/plain to store JSON lines as they are", broker.ErrInvalid, first+n, cmp.Or(err, errors.New("not a row")))
 		}
 	}
-	return rows, d.AssumedUTC, nil
+	return d.AssumedUTC, nil
 }
