@@ -154,7 +154,6 @@ func (c Config) withDefaults() Config {
 	if c.HTTP == nil {
 		t := http.DefaultTransport.(*http.Transport).Clone()
 		t.MaxIdleConnsPerHost = idleConns
-		t.WriteBufferSize, t.ReadBufferSize = 2*gatherBytes, gatherBytes/2 // a combined request takes one system call each way
 		c.HTTP = &http.Client{Transport: t}
 	}
 	if c.Patience == 0 {
