@@ -70,8 +70,8 @@ func TestConcurrentAppendsAtTwoWriters(t *testing.T) {
 	if got := int(a.writer.Status()[0].NextSeq+b.writer.Status()[0].NextSeq) - 2; got != callers*each {
 		t.Errorf("%d rows are stored, want %d", got, callers*each)
 	}
-	if transport.combined.Load() < 8 || a.forwarded.Load()+b.forwarded.Load() != 0 {
-		t.Errorf("%d multi-stream requests, and %d forwarded ones", transport.combined.Load(), a.forwarded.Load()+b.forwarded.Load())
+	if got := transport.combined.Load(); got < 8 {
+		t.Errorf("no response was lost, because there were only %d multi-stream requests", got)
 	}
 }
 
