@@ -43,7 +43,7 @@ func (s *shardLog) answer(ctx context.Context, last wal.Ticket, q *request, firs
 		res.Pending = true
 		return res, nil
 	}
-	noteCaller(s, q.Ack, rows)
+	noteCaller(s, q.Ack, end.Segment, rows)
 	if err := s.acknowledge(ctx, end, res.Last, q.Ack); err != nil {
 		return Result{}, err
 	}

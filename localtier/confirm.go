@@ -34,9 +34,9 @@ func checkPredecessor(s *shardLog, q *request) error {
 }
 
 // noteCaller tells the sealer of a native request whose acknowledgement is about to be awaited.
-func noteCaller(s *shardLog, ack Ack, rows int) {
+func noteCaller(s *shardLog, ack Ack, id segment.ID, rows int) {
 	if s.waitOf(ack) == sealing.ForUpload {
-		s.sealer.CallerWaits(rows)
+		s.sealer.CallerWaits(id, rows)
 	}
 }
 

@@ -44,7 +44,7 @@ func (s *shardLog) meetMinimumAck(ctx context.Context, k segment.Consumer, end w
 	if end.Byte > 0 && s.waitOf(level) == sealing.ForMirror {
 		err = mirrorCursor(ctx, s, k, end)
 	} else {
-		noteCaller(s, level, 1)
+		noteCaller(s, level, end.Segment, 1)
 		err = s.waitShared(ctx, end.Segment)
 	}
 	if err != nil {

@@ -219,7 +219,7 @@ func (w *sharedWrite) await(ctx context.Context, members []writeMember) error {
 	if !slices.ContainsFunc(members, func(m writeMember) bool { return !m.pending() }) {
 		return nil
 	}
-	noteCaller(w.s, w.ack, rows)
+	noteCaller(w.s, w.ack, end.Segment, rows)
 	if w.ack == AckMirrored {
 		return w.s.mirror.WaitAll(ctx, end.Segment, last.last(), int64(len(members)))
 	}

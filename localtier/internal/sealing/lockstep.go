@@ -3,6 +3,8 @@ package sealing
 import (
 	"sync"
 	"time"
+
+	"github.com/strandline/strandline/segment"
 )
 
 // Callers that wait for each acknowledgement send nothing while the window runs, so it only delays
@@ -18,6 +20,8 @@ import (
 const (
 	// promptness is how soon after an upload the next append must follow. It allows for starting a process.
 	promptness = 40 * time.Millisecond
+	// perCaller extends it, up to twice as long, because a server takes time to respond to many.
+	perCaller = 100 * time.Microsecond
 	// silence is how long nothing must arrive before an upload ends. Few paced loads pause that long by chance.
 	silence = 150 * time.Millisecond
 	// A trial takes from minTrial to maxTrial rounds. It grows after a run of fewer than shortRun skips.
@@ -37,7 +41,7 @@ type round struct {
 	appends, rows int
 	stray         bool // one of them did not follow an upload promptly
 	skipped       bool // it did not have to wait for the window
-	resumed       bool // it is the first after a pause, so further callers may follow during its upload
+	excused       bool // callers may arrive during its upload; see lockstep.excuse
 }
 
 // lockstep recognises callers that wait for each acknowledgement. It is safe for concurrent use.
@@ -52,6 +56,7 @@ type lockstep struct {
 	passed, extraTrial int // rounds
 	leastRows          int // of a round of the trial, without the first, whose rows were gathered before it
 	skips, extraRun    int
+	excusedAt          int // skips at the last excuse other than a pause
 	skippedRows        int // without the first skip, whose rows were gathered during a window
 }
 
@@ -67,19 +72,20 @@ func (l *lockstep) restart() {
 	default:
 		l.extraTrial = max(l.extraTrial-1, 0)
 	}
-	l.passed, l.skips, l.skippedRows, l.extraRun = 0, 0, 0, 0
+	l.passed, l.skips, l.skippedRows, l.extraRun, l.excusedAt = 0, 0, 0, 0, 0
 }
 
-// arrive records an append that waits for an upload, and reports whether the seal loop has to check again.
-func (l *lockstep) arrive(rows int, now time.Time) bool {
+// arrive records an append that waits for a segment's upload, and reports whether the seal loop has to
+// check again. sealed means that the upload is the one in progress.
+func (l *lockstep) arrive(rows int, sealed bool, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	idle := l.uploading == nil && l.open.appends == 0 && now.Sub(l.uploadedAt) > pause
-	if idle && l.recognised() {
-		l.open.resumed, l.uploadedAt = true, now
-		l.expected = max(l.expected, l.expectedBefore) // callers seldom all stop in the same round
+	if sealed && l.uploading != nil { // it was written before the seal, and its fsync ended after it
+		l.uploading.appends++
+		l.uploading.rows += rows
+		return false
 	}
-	if !l.prompt(now) {
+	if !l.prompt(now) && !l.excuse(now) {
 		l.open.stray = true
 		l.restart()
 	}
@@ -92,12 +98,37 @@ func (l *lockstep) arrive(rows int, now time.Time) bool {
 	return l.recognised() && l.open.appends == l.expected
 }
 
+// patience is how long after an upload the callers may take to return.
+func (l *lockstep) patience() time.Duration {
+	return promptness + min(time.Duration(l.expected)*perCaller, promptness)
+}
+
 // prompt reports whether an append at this time fits callers that wait for each upload.
 func (l *lockstep) prompt(now time.Time) bool {
 	if l.uploading != nil {
-		return l.uploading.resumed && now.Sub(l.uploadedAt) <= promptness
+		return l.uploading.excused
 	}
-	return now.Sub(l.uploadedAt) <= promptness
+	return now.Sub(l.uploadedAt) <= l.patience()
+}
+
+// excuse reports whether recognised callers may continue although this append is not prompt. They may
+// after a pause, and otherwise once per shortRun skips. The round then gathers them again.
+func (l *lockstep) excuse(now time.Time) bool {
+	idle := l.uploading == nil && l.open.appends == 0 && now.Sub(l.uploadedAt) > pause
+	rare := l.skips >= l.excusedAt+shortRun
+	if !l.recognised() || !idle && !rare {
+		return false
+	}
+	if !idle {
+		l.excusedAt = l.skips
+	}
+	if l.uploading != nil {
+		l.uploading.excused = true
+		return true
+	}
+	l.open.excused, l.uploadedAt = true, now
+	l.expected = max(l.expected, l.expectedBefore) // callers seldom all stop in the same round
+	return true
 }
 
 // gains reports whether the open round may skip the window: the rounds have kept over half of their size.
@@ -113,7 +144,7 @@ func (l *lockstep) skip(now time.Time) (gather time.Duration, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	incomplete := l.recognised() && l.open.appends < l.expected
-	if left := promptness - now.Sub(l.uploadedAt); incomplete && left > 0 {
+	if left := l.patience() - now.Sub(l.uploadedAt); incomplete && left > 0 {
 		return left, true
 	}
 	return 0, l.gains()
@@ -142,7 +173,7 @@ func (l *lockstep) uploaded(now time.Time) {
 	}
 	l.uploading, l.uploadedAt = nil, now
 	l.expectedBefore, l.expected = l.expected, r.appends
-	if r.resumed {
+	if r.excused {
 		l.expected += l.open.appends
 	}
 	interrupted := r.stray || l.open.stray
@@ -152,6 +183,9 @@ func (l *lockstep) uploaded(now time.Time) {
 		l.countSkip(r.rows)
 	case l.recognised():
 		l.restart()
+		if r.excused {
+			l.extraTrial = 0 // these are probably other callers
+		}
 	case now.Sub(l.arrivedAt) >= silence:
 		if l.passed <= 1 || r.rows < l.leastRows {
 			l.leastRows = r.rows
@@ -171,14 +205,14 @@ func (l *lockstep) countSkip(rows int) {
 	}
 }
 
-// CallerWaits records a native request that is about to wait for the open segment's upload.
-func (s *Sealer) CallerWaits(rows int) {
+// CallerWaits records a native request that is about to wait for a segment's upload.
+func (s *Sealer) CallerWaits(id segment.ID, rows int) {
 	if s.opts.Pacing != PaceBucket {
 		return
 	}
-	now := time.Now()
-	s.opts.Budget.callers.arrive(rows, now)
-	if s.callers.arrive(rows, now) {
+	now, sealed := time.Now(), uint64(id) <= s.lastSealed.Load()
+	s.opts.Budget.callers.arrive(rows, sealed, now)
+	if s.callers.arrive(rows, sealed, now) {
 		s.wake()
 	}
 }

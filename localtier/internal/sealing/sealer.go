@@ -68,7 +68,8 @@ type Sealer struct {
 	blocked      blockedReport
 	bursts       shardBursts
 	callers      lockstep
-	lastBurst    atomic.Value // see RepeatsBurst
+	lastBurst    atomic.Value  // see RepeatsBurst
+	lastSealed   atomic.Uint64 // the segment of the last early seal
 	tooManyFiles atomic.Bool
 	refs         reflimit.Backlog
 }
@@ -168,6 +169,7 @@ func (s *Sealer) Run(ctx context.Context) {
 		default:
 			frequent := s.Window() <= ShortWindow && now.Sub(last) < s.opts.DefaultWindow/2
 			last, reserved = now, false
+			s.lastSealed.Store(uint64(s.WAL().State().Segment))
 			s.bursts.sealed(now)
 			s.callers.sealed()
 			s.opts.Budget.callers.sealed()
