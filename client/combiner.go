@@ -19,6 +19,8 @@ type combiner struct {
 	limits BatcherConfig // with defaults
 	// watchesForLoss is for a Batcher; see Config.OnLoss.
 	watchesForLoss bool
+	// aloneUpTo is how many calls in progress do without a lane.
+	aloneUpTo int64
 
 	calls   atomic.Int64
 	spare   sync.Pool      // *queuedCall
@@ -30,7 +32,7 @@ type combiner struct {
 }
 
 func newCombiner(c *Client, limits BatcherConfig) *combiner {
-	return &combiner{client: c, limits: limits, lanes: map[laneKey]*lane{}, quick: map[shardLevel]string{}}
+	return &combiner{client: c, limits: limits, aloneUpTo: fewCalls, lanes: map[laneKey]*lane{}, quick: map[shardLevel]string{}}
 }
 
 // queuedCall is an append whose caller waits for a combined request.
@@ -60,6 +62,9 @@ type queuedCall struct {
 	ownData []byte
 }
 
+// fewCalls gain less from sharing a request than they lose by waiting for it.
+const fewCalls = 4
+
 // maxSpareBytes bounds the memory that a finished call keeps for the next one.
 const maxSpareBytes = 2 * gatherBytes
 
@@ -68,9 +73,9 @@ var errSendAlone = errors.New("the append needs a request of its own")
 
 // append has the contract of Client.Append. The options have no Key.
 func (b *combiner) append(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Appended, error) {
-	onlyCall := b.calls.Add(1) == 1
+	amongFew := b.calls.Add(1) <= b.aloneUpTo
 	defer b.calls.Add(-1)
-	if onlyCall {
+	if amongFew {
 		return b.appendAlone(ctx, stream, rows, o)
 	}
 	if err := o.check(stream, rows); err != nil {

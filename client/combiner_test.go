@@ -133,6 +133,17 @@ func TestIdleClientSendsAtOnce(t *testing.T) {
 	})
 }
 
+func TestFewCallsDoNotWaitForEachOther(t *testing.T) {
+	inVirtualTime(t, 1, func(t *testing.T, d *fakeDeployment) {
+		wait := d.start(d.hosts.client(t, Config{}), d.callsTo(1, 20))
+		if got := len(d.requests()); got != fewCalls+1 {
+			t.Errorf("%d calls were sent at once", got)
+		}
+		d.wantRows(wait())
+		d.wantRequests(fewCalls + 2)
+	})
+}
+
 func TestCombinedAppendsKeepTheirOptions(t *testing.T) {
 	type tenant struct{}
 	inVirtualTime(t, 1, func(t *testing.T, d *fakeDeployment) {

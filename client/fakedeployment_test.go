@@ -66,7 +66,9 @@ func newFakeDeployment(t *testing.T, shards uint32) *fakeDeployment {
 
 func (d *fakeDeployment) client(cfg Config) *Client {
 	cfg.Encoding = Identity
-	return d.hosts.client(d.t, cfg)
+	c := d.hosts.client(d.t, cfg)
+	c.combiner.aloneUpTo = 1 // so that small tests combine
+	return c
 }
 
 func (d *fakeDeployment) serve(w http.ResponseWriter, r *http.Request) {
