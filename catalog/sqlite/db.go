@@ -77,7 +77,8 @@ type DB struct {
 	closing sync.RWMutex // held for reading by every verb
 	closed  bool
 
-	hasState atomic.Bool // see HasStateTable
+	hasState    atomic.Bool // see HasStateTable
+	streamPlans streamPlans
 }
 
 var _ catalog.Catalog = (*DB)(nil)
@@ -288,6 +289,11 @@ func (d *DB) enter() error {
 
 // read runs fn on a snapshot.
 func (d *DB) read(ctx context.Context, verb string, fn func(*tx) error) error {
+	return d.withReader(ctx, verb, func(c *conn) error { return d.readOn(ctx, c, verb, fn) })
+}
+
+// withReader lends fn a reading connection.
+func (d *DB) withReader(ctx context.Context, verb string, fn func(*conn) error) error {
 	if err := d.enter(); err != nil {
 		return err
 	}
@@ -299,12 +305,16 @@ func (d *DB) read(ctx context.Context, verb string, fn func(*tx) error) error {
 		return mapError(verb, ctx.Err())
 	}
 	defer func() { d.readers <- c }()
-	return mapError(verb, c.snapshot(ctx, d.clock(), func(t *tx) error {
+	return mapError(verb, fn(c))
+}
+
+func (d *DB) readOn(ctx context.Context, c *conn, verb string, fn func(*tx) error) error {
+	return c.snapshot(ctx, d.clock(), func(t *tx) error {
 		if err := d.newer.check(t); err != nil {
 			return err
 		}
 		return d.inSession(ctx, verb, fn)(t)
-	}))
+	})
 }
 
 // write runs fn as one transaction, or as part of one with its own savepoint.

@@ -32,6 +32,9 @@ func (d *DB) Streams(ctx context.Context, after string, limit int) (out []catalo
 
 // Plan lists the refs that serve a span of a stream.
 func (d *DB) Plan(ctx context.Context, r catalog.PlanRequest) (p catalog.Plan, err error) {
+	if r.StreamOnly {
+		return d.planStreamOnly(ctx, r)
+	}
 	err = d.read(ctx, "Plan", func(t *tx) (err error) {
 		p, err = t.uninterrupted().plan(r)
 		return err

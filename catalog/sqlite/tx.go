@@ -14,6 +14,9 @@ import (
 type conn struct {
 	raw   *sql.Conn
 	stmts map[string]*sql.Stmt
+
+	inSnapshot  bool   // it stays set if the end of a snapshot failed
+	dataVersion *int64 // see noticeCommit
 }
 
 func (c *conn) close() error {
@@ -64,13 +67,16 @@ func (c *conn) snapshot(ctx context.Context, now time.Time, fn func(*tx) error) 
 	// Neither its begin nor its end may be cut short, or the connection keeps it for the
 	// next reader; both take no lock and no time.
 	t := &tx{ctx: context.WithoutCancel(ctx), c: c, now: now}
+	c.inSnapshot = true
 	if err := t.begin(); err != nil {
 		return err
 	}
 	t.ctx = ctx
 	err := fn(t)
 	t.ctx = context.WithoutCancel(ctx)
-	return errors.Join(err, t.control("ROLLBACK"))
+	endErr := t.control("ROLLBACK")
+	c.inSnapshot = endErr != nil
+	return errors.Join(err, endErr)
 }
 
 // tx is what a verb works with: one connection within a transaction, and the one
