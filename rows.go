@@ -29,7 +29,7 @@ type (
 	ConsumeOptions = client.ConsumeOptions
 	// PrefixConsumeOptions do the same for Client().ConsumePrefix.
 	PrefixConsumeOptions = client.PrefixConsumeOptions
-	// RetentionRule keeps the streams with a Prefix for an Age such as "7d".
+	// RetentionRule keeps the streams with a Prefix for an Age such as "7d", or until they have been Idle that long.
 	RetentionRule = client.RetentionRule
 	// DeleteOptions make Client().DeletePrefix a dry run or a purge.
 	DeleteOptions = client.DeleteOptions

@@ -13,7 +13,47 @@ import (
 const PrefixRulesKey = "retention/rules"
 
 // PrefixRules maps a stream name prefix to how long rows are kept after they arrive.
+// A negative value is an idle rule (Rule.Stored), which earlier releases reject, so they expire nothing.
 type PrefixRules map[string]time.Duration
+
+// Rule is one of the PrefixRules. The zero value is none.
+type Rule struct {
+	Prefix string
+	Age    time.Duration
+	// Idle means that a stream is deleted as a whole once its last row has reached the age.
+	Idle bool
+}
+
+// Stored returns the rule's value in PrefixRules.
+func (r Rule) Stored() time.Duration {
+	if r.Idle {
+		return -r.Age
+	}
+	return r.Age
+}
+
+// RowAge returns the age at which single rows expire. Under an idle rule they never do.
+func (r Rule) RowAge() time.Duration {
+	if r.Idle {
+		return math.MaxInt64
+	}
+	return r.Age
+}
+
+// Rule returns the rule with exactly this prefix. Its age is 0 if there is none.
+func (r PrefixRules) Rule(prefix string) Rule {
+	return Rule{Prefix: prefix, Age: r[prefix].Abs(), Idle: r[prefix] < 0}
+}
+
+// HasIdle reports whether any rule is an idle rule.
+func (r PrefixRules) HasIdle() bool {
+	for _, stored := range r {
+		if stored < 0 {
+			return true
+		}
+	}
+	return false
+}
 
 // ExpiryHold is a key of PrefixRules that keeps all rows forever. A rebuild adds it if a rule may
 // have been lost. Its age is 0, which earlier releases reject, so they expire nothing either.
@@ -36,7 +76,7 @@ func ReadPrefixRules(ctx context.Context, s StateStore) (rules PrefixRules, vers
 	}
 	valid := json.Unmarshal(rec.Value, &rules) == nil && rules != nil
 	for prefix, age := range rules {
-		valid = valid && (age > 0 || prefix == ExpiryHold)
+		valid = valid && (age != 0 || prefix == ExpiryHold)
 	}
 	if !valid {
 		return nil, 0, fmt.Errorf("%w: state record %q is unreadable, so no rows expire; if a newer strandline wrote it, upgrade this process", ErrCorrupt, rec.Key)
@@ -44,26 +84,32 @@ func ReadPrefixRules(ctx context.Context, s StateStore) (rules PrefixRules, vers
 	return rules, rec.Version, nil
 }
 
-// Match returns the longest prefix of stream that has a rule, and its age. The age is 0 if none has.
-func (r PrefixRules) Match(stream string) (prefix string, age time.Duration) {
+// RuleFor returns the rule with the longest prefix of stream.
+func (r PrefixRules) RuleFor(stream string) Rule {
 	if r.Held() {
-		return "", math.MaxInt64
+		return Rule{Age: math.MaxInt64}
 	}
 	for n := len(stream); n >= 0; n-- {
-		if age, ok := r[stream[:n]]; ok {
-			return stream[:n], age
+		if _, ok := r[stream[:n]]; ok {
+			return r.Rule(stream[:n])
 		}
 	}
-	return "", 0
+	return Rule{}
 }
 
-// Longest returns the highest age, or 0 without rules.
+// Match returns the longest prefix of stream that has a rule, and its RowAge. The age is 0 if none has.
+func (r PrefixRules) Match(stream string) (prefix string, age time.Duration) {
+	rule := r.RuleFor(stream)
+	return rule.Prefix, rule.RowAge()
+}
+
+// Longest returns the highest RowAge, or 0 without rules.
 func (r PrefixRules) Longest() (longest time.Duration) {
 	if r.Held() {
 		return math.MaxInt64
 	}
-	for _, age := range r {
-		longest = max(longest, age)
+	for prefix := range r {
+		longest = max(longest, r.Rule(prefix).RowAge())
 	}
 	return longest
 }

@@ -49,19 +49,23 @@ func cursorCall(method, what, stream, name string) (*call, error) {
 // starts at the first live row. The error is ErrTrimmed or ErrDeleted if rows were deleted before
 // the cursor acknowledged them.
 func (c *Client) PullCursor(ctx context.Context, stream, name string, limit int) iter.Seq2[Row, error] {
-	return c.pullCursor(ctx, stream, name, limit, false)
+	return c.pullCursor(ctx, stream, ConsumeOptions{Name: name, Limit: limit}, "")
 }
 
-func (c *Client) pullCursor(ctx context.Context, stream, name string, limit int, wait bool) iter.Seq2[Row, error] {
-	q, err := cursorCall(http.MethodPost, "pull for", stream, name)
+// pullCursor makes one pull. processed is the position of the last row that a follower has handled, if any.
+func (c *Client) pullCursor(ctx context.Context, stream string, o ConsumeOptions, processed string) iter.Seq2[Row, error] {
+	q, err := cursorCall(http.MethodPost, "pull for", stream, o.Name)
 	if err != nil {
 		return failing(err)
 	}
 	q.path += "/pull"
-	if wait {
+	if o.Follow {
 		q.query.Set("wait", consumeWait)
 	}
-	return c.read(ctx, *q, ReadOptions{Limit: cmp.Or(limit, 1000)})
+	if o.Follow && processed != "" {
+		q.header = http.Header{"Strandline-Processed": {processed}}
+	}
+	return c.read(ctx, *q, ReadOptions{Limit: cmp.Or(o.Limit, 1000)})
 }
 
 // AckCursor durably advances a cursor past the row at a position, as Row.Position gives it. It
@@ -132,7 +136,8 @@ type ConsumeOptions struct {
 	Name string
 	// Limit is the total number of rows; 0 is unlimited.
 	Limit int
-	// Follow waits for new rows, and for the stream to be created, until the context ends.
+	// Follow waits for new rows, and for the stream to be created, until the context ends. If the stream
+	// is deleted meanwhile, the error is ErrDeleted. The next call then waits for a new stream of that name.
 	Follow bool
 }
 
@@ -156,12 +161,12 @@ func (c *Client) Consume(ctx context.Context, stream string, o ConsumeOptions, h
 	if o.Limit < 0 {
 		return fmt.Errorf("consume %q: %w: Limit %d", stream, ErrConfig, o.Limit)
 	}
-	left, pause := cmp.Or(o.Limit, math.MaxInt), consumePollMin
+	left, pause, last := cmp.Or(o.Limit, math.MaxInt), consumePollMin, ""
 	for left > 0 {
 		began := time.Now()
-		batch, more, err := c.pullBatch(ctx, stream, o.Name, min(left, consumeRows), o.Follow)
+		batch, more, err := c.pullBatch(ctx, stream, ConsumeOptions{Name: o.Name, Limit: min(left, consumeRows), Follow: o.Follow}, last)
 		if len(batch) > 0 {
-			last := batch[len(batch)-1].Position()
+			last = batch[len(batch)-1].Position()
 			if err := handle(batch); err != nil {
 				return err
 			}
@@ -184,9 +189,9 @@ func (c *Client) Consume(ctx context.Context, stream string, o ConsumeOptions, h
 }
 
 // pullBatch also returns the rows before an error. more means that further rows may follow.
-func (c *Client) pullBatch(ctx context.Context, stream, name string, limit int, wait bool) (batch []Row, more bool, _ error) {
+func (c *Client) pullBatch(ctx context.Context, stream string, o ConsumeOptions, processed string) (batch []Row, more bool, _ error) {
 	size := 0
-	for row, err := range c.pullCursor(ctx, stream, name, limit, wait) {
+	for row, err := range c.pullCursor(ctx, stream, o, processed) {
 		if err != nil {
 			return batch, true, err // the next pull reports a lasting error again
 		}
@@ -195,7 +200,7 @@ func (c *Client) pullBatch(ctx context.Context, stream, name string, limit int, 
 			return batch, true, nil
 		}
 	}
-	return batch, len(batch) == limit, nil
+	return batch, len(batch) == o.Limit, nil
 }
 
 func (c *Client) ackHandled(ctx context.Context, stream, name, position string) error {

@@ -13,6 +13,9 @@ type RetentionRule struct {
 	Prefix string `json:"prefix"`
 	// Age is a duration such as "7d" or the result of time.Duration.String, or "forever".
 	Age string `json:"age,omitempty"`
+	// Idle is a duration to set instead of Age. Each stream is then deleted as a whole, once nothing
+	// has been appended to it for that long.
+	Idle string `json:"idle,omitempty"`
 }
 
 // Expiring estimates the data that a change of rules would expire immediately.
@@ -31,9 +34,16 @@ func (c *Client) RetentionRules(ctx context.Context) (rules []RetentionRule, err
 }
 
 func setRuleCall(r RetentionRule) *call {
+	query := url.Values{"prefix": {r.Prefix}}
+	if r.Idle != "" {
+		query.Set("idle", r.Idle)
+	}
+	if r.Age != "" || r.Idle == "" {
+		query.Set("age", r.Age)
+	}
 	return &call{
 		op: "set the retention of " + strconv.Quote(r.Prefix), method: http.MethodPut, path: retentionPath,
-		query: url.Values{"prefix": {r.Prefix}, "age": {r.Age}}, place: anywhere, repeat: true,
+		query: query, place: anywhere, repeat: true,
 	}
 }
 
@@ -44,7 +54,7 @@ func removeRuleCall(prefix string) *call {
 	}
 }
 
-// SetRetention creates or replaces a rule. An auditor then permanently deletes older rows,
+// SetRetention creates or replaces a rule. An auditor then permanently deletes older rows or idle streams,
 // including existing ones, without waiting for consumers.
 func (c *Client) SetRetention(ctx context.Context, r RetentionRule) error {
 	_, err := c.do(ctx, setRuleCall(r))
@@ -58,10 +68,10 @@ func (c *Client) RemoveRetention(ctx context.Context, prefix string) error {
 	return err
 }
 
-// PreviewRetention is a dry run of SetRetention, or of RemoveRetention if r.Age is empty.
+// PreviewRetention is a dry run of SetRetention, or of RemoveRetention if r has neither Age nor Idle.
 func (c *Client) PreviewRetention(ctx context.Context, r RetentionRule) (Expiring, error) {
 	q := setRuleCall(r)
-	if r.Age == "" {
+	if r.Age == "" && r.Idle == "" {
 		q = removeRuleCall(r.Prefix)
 	}
 	q.query.Set("dry_run", "true")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"maps"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -51,7 +52,7 @@ type ReadOptions struct {
 	// uploaded yet. Without it, a read fails with ErrIncomplete if that owner cannot be asked. It
 	// cannot be used with Owner or Follow.
 	Published bool
-	// Follow goes on behind the tip, until the context ends.
+	// Follow waits for new rows until the context ends. It fails with ErrDeleted if the stream is deleted.
 	Follow bool
 	// Since omits rows with an earlier timestamp; they do not count toward Limit.
 	Since time.Time
@@ -121,7 +122,9 @@ func (c *Client) read(ctx context.Context, q call, o ReadOptions) iter.Seq2[Row,
 	if err := o.Validate(); err != nil {
 		return failing(fmt.Errorf("%s: %w", q.op, err))
 	}
-	q.repeat, q.streams, q.header = true, true, http.Header{"Accept": {ndjsonType}}
+	header := http.Header{"Accept": {ndjsonType}}
+	maps.Copy(header, q.header)
+	q.repeat, q.streams, q.header = true, true, header
 	if q.query == nil {
 		q.query = url.Values{}
 	}

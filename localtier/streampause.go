@@ -1,6 +1,7 @@
 package localtier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -14,9 +15,9 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// streamPause holds the appends to one stream, or to all streams with some prefixes, in one shard.
+// streamPause holds the appends to some streams, or to all streams with some prefixes, in one shard.
 type streamPause struct {
-	names  []string // sorted; none is a prefix of another
+	names  []string // sorted; with prefix, none is a prefix of another
 	prefix bool
 	ended  chan struct{}
 }
@@ -51,6 +52,23 @@ func (w *Writer) PauseStreams(ctx context.Context, name string, prefix bool) (sh
 	}
 	p := &streamPause{names: []string{name}, ended: make(chan struct{})}
 	return p.apply(ctx, []*shardLog{s})
+}
+
+// PauseEach is PauseStreams for many streams by name. It fails unless the writer has all their shards.
+func (w *Writer) PauseEach(ctx context.Context, streams []string) (shards []segment.Shard, resume func(), err error) {
+	var logs []*shardLog
+	for _, stream := range streams {
+		s, err := w.route(ctx, stream)
+		if err != nil {
+			return nil, nil, err
+		}
+		if !slices.Contains(logs, s) {
+			logs = append(logs, s)
+		}
+	}
+	slices.SortFunc(logs, func(a, b *shardLog) int { return cmp.Compare(a.chain.Shard, b.chain.Shard) })
+	p := &streamPause{names: slices.Sorted(slices.Values(streams)), ended: make(chan struct{})}
+	return p.apply(ctx, logs)
 }
 
 func (w *Writer) pausePrefixes(ctx context.Context, prefixes []string) (shards []segment.Shard, resume func(), err error) {
@@ -172,7 +190,7 @@ func (s *shardLog) publishPaused(ctx context.Context, p *streamPause) error {
 
 // lastUnpublished returns the segment of the last unpublished row that p covers, or 0.
 func (s *shardLog) lastUnpublished(ctx context.Context, p *streamPause) (segment.ID, error) {
-	if !p.prefix {
+	if !p.prefix && len(p.names) == 1 {
 		_, id, err := s.lastLocal(ctx, p.names[0], s.chainRow().NextSeq)
 		return id, err
 	}

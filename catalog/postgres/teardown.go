@@ -26,6 +26,9 @@ func (d *DB) DeleteStream(ctx context.Context, name string) (catalog.Stream, err
 // second waits for the first and sees what it left (moveTips).
 func (d *DB) trimStream(ctx context.Context, verb, name string, decide func(catalog.Stream) (catalog.Stream, error)) (s catalog.Stream, err error) {
 	err = d.write(ctx, verb, func(t *tx) (err error) {
+		if err := catalog.CheckOwners(ctx, []string{name}, t.lockChain); err != nil {
+			return err
+		}
 		m := t.askStream("s.name = $1", []byte(name), " FOR UPDATE OF s")
 		if err := t.flush(); err != nil {
 			return err

@@ -11,6 +11,9 @@ import (
 // streams in name order.
 func (d *DB) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) (out []catalog.Stream, err error) {
 	err = d.write(ctx, "TrimStreams", func(t *tx) error {
+		if err := catalog.CheckOwners(ctx, column.CutNames(cuts), t.lockChain); err != nil {
+			return err
+		}
 		if err := catalog.CheckCutConsumers(cuts, t.lockChain); err != nil {
 			return err
 		}

@@ -24,6 +24,9 @@ func (d *DB) DeleteStream(ctx context.Context, name string) (catalog.Stream, err
 
 func (d *DB) trimStream(ctx context.Context, verb, name string, decide func(catalog.Stream) (catalog.Stream, error)) (s catalog.Stream, err error) {
 	err = d.write(ctx, verb, func(t *tx) (err error) {
+		if err := catalog.CheckOwners(ctx, []string{name}, t.chain); err != nil {
+			return err
+		}
 		if s, _, err = t.streamBy("s.name = ?", name); err != nil {
 			return err
 		}

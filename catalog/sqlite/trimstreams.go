@@ -10,6 +10,9 @@ import (
 // TrimStreams implements catalog.Catalog in one transaction.
 func (d *DB) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) (out []catalog.Stream, err error) {
 	err = d.write(ctx, "TrimStreams", func(t *tx) error {
+		if err := catalog.CheckOwners(ctx, column.CutNames(cuts), t.chain); err != nil {
+			return err
+		}
 		if err := catalog.CheckCutConsumers(cuts, t.chain); err != nil {
 			return err
 		}

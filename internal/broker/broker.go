@@ -107,6 +107,7 @@ type Broker struct {
 	mirrorTails mirrorTails
 	feeds       feeds
 	watchers    watchers
+	deletes     deleteWatches
 	pace        followPace
 	sharedRefs  sharedRefs
 	plans       *recentPlans

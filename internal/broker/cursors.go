@@ -60,7 +60,8 @@ func (s *Session) checkCursor(ctx context.Context, scope string, id streamops.Cu
 // PullCursor yields up to r.Limit rows after a cursor, which is created if necessary and does not
 // move, unless only aborted rows follow it. With r.From, it yields the rest of an interrupted pull
 // instead. If there is no row, or no stream yet, it waits for one up to wait. A pull that does not
-// wait ends with ErrUnpublished if it may have stopped before another process's local rows.
+// wait ends with ErrUnpublished if it may have stopped before another process's local rows. One that
+// waits fails with coldload.ErrDeleted if the stream is deleted meanwhile, or has been since r.Processed.
 func (s *Session) PullCursor(ctx context.Context, id streamops.CursorID, r Range, wait time.Duration) iter.Seq2[Row, error] {
 	if err := s.checkCursor(ctx, access.Read, id); err != nil {
 		return failed(err)
@@ -68,27 +69,37 @@ func (s *Session) PullCursor(ctx context.Context, id streamops.CursorID, r Range
 	if err := s.checkUndone(ctx, id.Stream, lastSeen(r.From, r.Token)); err != nil {
 		return failed(err)
 	}
-	var origin Origin
-	if wait <= 0 {
-		origin = s.Origin(ctx, id.Stream) // before the rows, so that an upload in between hides none
+	if wait > 0 { // like a follow, it does not claim to have reached the end
+		return s.untilDeleted(ctx, id.Stream, r.lastReceived(), func(ctx context.Context, deletes *deleteWatch) iter.Seq2[Row, error] {
+			return s.cursorPull(ctx, id, r, deletes).rows(ctx, wait)
+		})
 	}
-	likelyIdle := wait > 0 && r.From == segment.Pos{}
+	origin := s.Origin(ctx, id.Stream) // before the rows, so that an upload in between hides none
+	return s.unlessIncomplete(origin, r.Limit, s.cursorPull(ctx, id, r, nil).rows(ctx, 0))
+}
+
+// cursorPull gets a watch if the pull waits.
+func (s *Session) cursorPull(ctx context.Context, id streamops.CursorID, r Range, deletes *deleteWatch) waitingPull {
+	likelyIdle := deletes != nil && r.From == segment.Pos{}
+	checked := r.lastReceived() == segment.Pos{}
 	commits := &commitFilter{broker: s.Broker}
-	rows := waitingPull{Session: s, commits: commits, src: &streamSource{s.epoch, id.Stream}, pull: func() iter.Seq2[Row, error] {
-		idle := likelyIdle && s.isIdle(ctx, id)
-		if likelyIdle = false; idle {
+	return waitingPull{Session: s, commits: commits, deletes: deletes, src: &streamSource{s.epoch, id.Stream}, pull: func() iter.Seq2[Row, error] {
+		idle, mustCheck := likelyIdle && s.isIdle(ctx, id, deletes), !checked
+		likelyIdle, checked = false, true
+		if idle {
 			return func(func(Row, error) bool) {}
 		}
+		if mustCheck {
+			if err := deletes.check(ctx, s.catalog); err != nil {
+				return failed(err)
+			}
+		}
 		return s.pullCursor(ctx, id, r, commits)
-	}}.rows(ctx, wait)
-	if wait > 0 { // like a follow, it does not claim to have reached the end
-		return rows
-	}
-	return s.unlessIncomplete(origin, r.Limit, rows)
+	}}
 }
 
 // isIdle reports that no row follows a cursor, if the stream's owner can tell that cheaply.
-func (b *Broker) isIdle(ctx context.Context, id streamops.CursorID) bool {
+func (b *Broker) isIdle(ctx context.Context, id streamops.CursorID, deletes *deleteWatch) bool {
 	log := b.StreamLog(id.Stream)
 	if !log.Exists() {
 		return false
@@ -97,8 +108,15 @@ func (b *Broker) isIdle(ctx context.Context, id streamops.CursorID) bool {
 	if err != nil {
 		return false
 	}
-	next, caughtUp, err := b.streams.CaughtUp(ctx, id)
-	if next = later(next, log.pos(first)); err != nil || !caughtUp || next.Epoch != log.chain.Epoch {
+	next, stream, err := b.streams.CursorAndStream(ctx, id)
+	if err != nil {
+		return false
+	}
+	if deletes.observe(deletedBefore(&stream)) != nil {
+		return true // the wait reports it
+	}
+	caughtUp := stream.Last == segment.Pos{} || stream.Last.Less(next)
+	if next = later(next, log.pos(first)); !caughtUp || next.Epoch != log.chain.Epoch {
 		return false
 	}
 	for row, err := range log.epoch.diskRows(ctx, id.Stream, next.Seq, 0) {

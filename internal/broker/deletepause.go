@@ -5,7 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/dbsession"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -29,18 +32,22 @@ func (s *Session) pause(ctx context.Context, names []string, prefix bool) (_ pau
 	if s.writer != nil && (prefix || s.Owns(s.ChainOf(names[0]))) {
 		shards, resume, err := s.pauseWriter(ctx, names, prefix)
 		if err == nil {
-			paused := pausedShards{}
-			for _, shard := range shards {
-				end, replays := s.writer.Registered(shard)
-				paused[shard] = registration{end, replays}
-			}
-			return paused, resume, nil
+			return s.registrations(shards), resume, nil
 		}
 		if !Moved(err) && !errors.Is(err, localtier.ErrClosed) {
 			return nil, nil, fmt.Errorf("nothing was changed, because pending rows could not be uploaded: %w", err)
 		}
 	}
 	return nil, func() {}, nil
+}
+
+func (s *Session) registrations(shards []segment.Shard) pausedShards {
+	paused := pausedShards{}
+	for _, shard := range shards {
+		end, replays := s.writer.Registered(shard)
+		paused[shard] = registration{end, replays}
+	}
+	return paused
 }
 
 // pauseWriter takes one stream, one prefix, or the prefixes of several topics.
@@ -52,14 +59,27 @@ func (s *Session) pauseWriter(ctx context.Context, names []string, prefix bool) 
 }
 
 // whilePaused runs a delete between pause and resume, in one database session. Appends stay paused
-// if it has to start again.
+// if it has to start again. The catalog refuses its commits once a shard has changed its owner.
 func (s *Session) whilePaused(ctx context.Context, names []string, prefix bool, deletion func(context.Context, pausedShards) error) error {
 	paused, resume, err := s.pause(ctx, names, prefix)
 	if err != nil {
 		return err
 	}
 	defer resume()
-	return dbsession.Run(ctx, s.catalog, func(ctx context.Context) error { return deletion(ctx, paused) })
+	defer s.announceDeletes(ctx, func(stream string) bool {
+		return slices.ContainsFunc(names, func(name string) bool { return stream == name || prefix && strings.HasPrefix(stream, name) })
+	})
+	return dbsession.Run(ctx, s.catalog, func(ctx context.Context) error {
+		rows, err := s.catalog.Chains(ctx) // before the delete checks who holds them
+		if err != nil {
+			return err
+		}
+		err = deletion(catalog.WhileOwners(ctx, catalog.OwnersOf(rows)), paused)
+		if errors.Is(err, catalog.ErrOwnerChanged) {
+			return &UnreachableError{Cause: errShardMoved}
+		}
+		return err
+	})
 }
 
 // WithAllRows runs change while the catalog has every acknowledged row of a stream and none is

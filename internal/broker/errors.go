@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/segment"
 )
 
 // The broker's own error kinds. Errors of the writer, reader and catalog pass through unchanged.
@@ -80,6 +81,7 @@ type OwnerError struct {
 	Code       string // the stable code, such as "backpressure"
 	Message    string
 	RetryAfter time.Duration
+	From       segment.Pos // the first position that remains, if the rows were deleted
 }
 
 func (e *OwnerError) Error() string { return fmt.Sprintf("%s (%s)", e.Message, e.Code) }

@@ -35,7 +35,8 @@ const (
 var errLimit = errors.New("the follower wants no more rows")
 
 // Follow sends a stream's rows to out, in order and each once, and waits for new ones. It returns
-// nil once r.Limit rows are sent, and leaves the last Flush to the caller.
+// nil once r.Limit rows are sent, and leaves the last Flush to the caller. It fails with
+// coldload.ErrDeleted if the stream is deleted meanwhile, or has been since the row that r resumes after.
 func (s *Session) Follow(ctx context.Context, stream string, r Range, out Sink) error {
 	if err := cmp.Or(s.AuthorizeStream(access.View, stream), CheckReadable(stream)); err != nil {
 		return err
@@ -104,10 +105,13 @@ type follower struct {
 	left    int       // rows until the limit
 
 	// pos is the position before which no row is missing. Zero is the first live row.
-	pos     segment.Pos
-	sent    segment.Pos // the last row that the client has
-	resumed bool        // the client gave a position
-	watch   streamWatch
+	pos       segment.Pos
+	sent      segment.Pos // the last row that the client has
+	resumed   bool        // the client gave a position
+	watch     streamWatch
+	deletes   *deleteWatch // nil for a shard
+	lastTip   tip          // see observeTip
+	lastTipAt time.Time
 	// claim is the token that pos depends on, until that is known to be published.
 	claim      *segment.Token
 	log        Log       // the log that pos is in; none means the bucket
@@ -138,6 +142,9 @@ func (s *Session) follow(ctx context.Context, src source, r *Range, out Sink, re
 	if r.Token != nil {
 		f.claim, f.sent = r.Token, r.Token.Pos()
 	}
+	var release func()
+	ctx, f.deletes, release = s.deletes.watch(ctx, src.stream(), r.lastReceived())
+	defer release()
 	out.Start(Start{f.findOrigin(ctx), resume})
 	ctx, end := feed.untilStop(ctx)
 	defer end()
@@ -229,6 +236,9 @@ func (f *follower) sendRound(ctx context.Context) (fromOwner bool, err error) {
 }
 
 func (f *follower) sendRow(ctx context.Context, row *Row) error {
+	if ctx.Err() != nil { // as in sendPage
+		return context.Cause(ctx)
+	}
 	pos := segment.Pos{Epoch: row.Epoch, Seq: row.Seq}
 	if pos.Less(f.pos) {
 		return nil

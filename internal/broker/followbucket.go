@@ -33,6 +33,9 @@ func (f *follower) sendToTip(ctx context.Context, fresh bool) error {
 	if err != nil && (!errors.Is(err, catalog.ErrNotFound) || !f.src.mayBeCreated()) {
 		return err
 	}
+	if err := f.observeTip(ctx, t); err != nil {
+		return err
+	}
 	if t.next == (segment.Pos{}) {
 		if err := f.checkAbsent(ctx); err != nil {
 			return err
@@ -102,6 +105,9 @@ func (f *follower) newLoad(before segment.Pos) *load {
 
 // sendPage sends the rows of a page that the follower wants, in runs of consecutive rows.
 func (f *follower) sendPage(ctx context.Context, p *page) error {
+	if ctx.Err() != nil { // the page may belong to a new stream of the same name
+		return context.Cause(ctx)
+	}
 	var stop error
 	wanted := func(i int) bool {
 		ok := f.left > 0 && !p.pos(i).Less(f.pos) && p.rows[i].time >= f.minTime

@@ -90,7 +90,7 @@ func (f *follower) sendPublishedBefore(ctx context.Context, c segment.Chain, liv
 	// An undecided claim belongs to the owner's log, or to a term that it continues: an owner serves
 	// only after its term has begun, or with the history that it published itself.
 	if !published {
-		return true, nil
+		return true, f.deletes.check(ctx, f.catalog)
 	}
 	return true, f.sendPublished(ctx, true)
 }

@@ -32,8 +32,13 @@ func (f *follower) sendWithoutOwner(ctx context.Context) error {
 		if err := f.sendPublished(ctx, false); err != nil {
 			return err
 		}
+	} else if err := f.pollDeleted(ctx, f.tips.get, tail.absorbPoll); err != nil {
+		return err
 	}
 	if tail.absorbed < tail.next && f.pos.Less(tail.pos(tail.next)) {
+		if err := f.checkSameStream(ctx, &tail); err != nil {
+			return err
+		}
 		if err := f.sendMirrored(ctx, &tail); err != nil {
 			return err
 		}

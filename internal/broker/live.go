@@ -227,6 +227,7 @@ func (s *Session) fillFromOwner(ctx context.Context, l *live, src source) {
 	defer out.endPause()
 	for l.term != 0 {
 		row, err := up.Next()
+		s.announceRelayed(src.stream(), err)
 		// An older server continues from the bucket after it has lost the shard.
 		if err != nil || row.Epoch != l.chain.Epoch || row.Term > l.term {
 			return

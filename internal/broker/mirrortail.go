@@ -28,6 +28,7 @@ type mirrorTail struct {
 	term segment.Term
 
 	absorbPoll int64     // tips that are polled after it include the rows before absorbed
+	rowsPoll   int64     // tips that are polled after it include the deletes before the newest row
 	liveAt     time.Time // no row in batches was published at this time, so none was deleted
 	err        error     // of the last poll
 
@@ -95,7 +96,7 @@ func (m *mirrorTails) advance(ctx context.Context, t *mirrorTail, u *tailUpdate)
 	case catalogWentBack, newOwner:
 		return false
 	case len(u.pieces) > 0:
-		t.term, t.confirmed = u.pieces[0].Term, u.began
+		t.term, t.confirmed, t.rowsPoll = u.pieces[0].Term, u.began, u.poll
 	case t.term != 0 && mustConfirm:
 		row, err := m.catalog.Chain(ctx, t.chain)
 		if t.confirmed = u.began; err != nil || row.LastTerm != t.term {

@@ -37,6 +37,7 @@ type Writer interface {
 	Confirm(ctx context.Context, shard segment.Shard, term segment.Term, last segment.Seq, ack localtier.Ack) (current bool, _ error)
 	Flush(ctx context.Context) error
 	PauseStreams(ctx context.Context, name string, prefix bool) (shards []segment.Shard, resume func(), err error)
+	PauseEach(ctx context.Context, streams []string) (shards []segment.Shard, resume func(), err error)
 	Registered(shard segment.Shard) (end segment.ID, replays uint64)
 	Ready() error
 	Term(shard segment.Shard) segment.Term

@@ -66,7 +66,9 @@ type Range struct {
 	// Start replaces Token for a follower that has received no row yet. If the log diverged before
 	// it, the follower starts at that point instead of failing.
 	Start *segment.Token
-	Limit int // rows; 0 is no limit
+	// Processed is the last row that the caller of a waiting pull has processed, or zero.
+	Processed segment.Pos
+	Limit     int // rows; 0 is no limit
 	// Rows before Since, and from Until on, are omitted. The zero time is no bound.
 	Since, Until time.Time
 	// FromEnd starts Tail rows before the end of a stream.
@@ -109,6 +111,15 @@ func ParseRange(from, after, to string, epoch segment.Epoch) (r Range, err error
 		err = fmt.Errorf("%w: to=%d is before from=%d", ErrInvalid, last.Seq, first.Seq)
 	}
 	return Range{From: first.Pos, To: last.Pos, Token: first.Token, Resumed: after != "", BareFrom: bare, BareTo: last.BareEnd()}, err
+}
+
+// lastReceived returns the position of a row that the caller has, or zero.
+func (r *Range) lastReceived() segment.Pos {
+	afterToken := r.Token != nil && r.Token.Pos().Less(r.From)
+	if (r.Resumed || afterToken) && r.From.Seq > 1 {
+		return segment.Pos{Epoch: r.From.Epoch, Seq: r.From.Seq - 1}
+	}
+	return r.Processed
 }
 
 func (r *Range) bounds() coldload.Bounds {

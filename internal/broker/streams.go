@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -227,7 +228,16 @@ func (s *Session) PreviewRule(ctx context.Context, change streamops.RuleChange) 
 	if err := s.AuthorizeStream(access.Admin, change.Prefix); err != nil {
 		return streamops.Expiring{}, err
 	}
-	return s.streams.PreviewRule(ctx, change)
+	// Without the owners' responses, the preview only counts too much.
+	pending := sync.OnceValue(func() Unpublished {
+		q := StreamQuery{Prefix: change.Prefix}
+		pending, err := s.unpublished(ctx, &q)
+		if err == nil {
+			_ = s.addMirrored(ctx, &q, &pending)
+		}
+		return pending
+	})
+	return s.streams.PreviewRuleWith(ctx, change, func(stream string) bool { return pending().Last[stream] != segment.Pos{} })
 }
 
 // ChangeRule sets or removes a retention rule. The caller needs all streams with its prefix.
@@ -239,6 +249,9 @@ func (s *Session) ChangeRule(ctx context.Context, change streamops.RuleChange) e
 		return err
 	}
 	e := event{eventRule, change.Prefix, "set to " + streamops.FormatAge(change.Age)}
+	if change.Idle {
+		e.detail += " idle"
+	}
 	if change.Remove {
 		e.detail = "deleted"
 	}

@@ -28,7 +28,12 @@ type tip struct {
 	next segment.Pos // after the last published row, or zero
 	// closed means that no row can follow.
 	closed bool
+	// deletedBefore is set while a stream is deleted.
+	deletedBefore segment.Pos
+	liveFrom      segment.Pos // of a stream
 }
+
+func (t tip) hasRows() bool { return t.liveFrom.Less(t.next) }
 
 // tips polls the catalog for followers, once per interval for each chain and once for all streams.
 type tips struct {
@@ -63,7 +68,7 @@ func streamTip(st *catalog.Stream) tip {
 	if st.Last == (segment.Pos{}) {
 		return tip{}
 	}
-	return tip{next: st.Last.Next()}
+	return tip{next: st.Last.Next(), deletedBefore: deletedBefore(st), liveFrom: st.LiveFrom}
 }
 
 // hold registers a follower until release is called.
@@ -98,9 +103,24 @@ func (t *tips) turn(key string) (turn int64, left time.Duration) {
 // serves reports whether a poll is of an interval, and began after another.
 func (p *poll) serves(turn, after int64) bool { return p.turn == turn && p.number > after }
 
+// tipGetter is tips.get or tips.getAlone.
+type tipGetter func(ctx context.Context, key string, after int64, query func(context.Context) (tip, error)) (tip, error)
+
 // get returns the tip as of this interval, and as of a poll with a higher number than after. The
 // first caller that needs a query runs it.
 func (t *tips) get(ctx context.Context, key string, after int64, query func(context.Context) (tip, error)) (tip, error) {
+	return t.share(ctx, key, after, query, func(p *poll) []string { return t.assign(key, p, after) })
+}
+
+// getAlone is get, but its query covers no other stream.
+func (t *tips) getAlone(ctx context.Context, key string, after int64, query func(context.Context) (tip, error)) (tip, error) {
+	return t.share(ctx, key, after, query, func(p *poll) []string {
+		t.of[key].poll = p
+		return nil
+	})
+}
+
+func (t *tips) share(ctx context.Context, key string, after int64, query func(context.Context) (tip, error), assign func(*poll) []string) (tip, error) {
 	t.mu.Lock()
 	turn, _ := t.turn(key)
 	p := t.of[key].poll
@@ -115,7 +135,7 @@ func (t *tips) get(ctx context.Context, key string, after int64, query func(cont
 		}
 	}
 	p = &poll{turn: turn, number: t.polls.Add(1), done: make(chan struct{}), tips: map[string]tip{}}
-	streams := t.assign(key, p, after)
+	streams := assign(p)
 	t.mu.Unlock()
 	defer close(p.done)
 	// Other followers wait for the result, so the query outlives this caller.

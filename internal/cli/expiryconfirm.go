@@ -116,7 +116,11 @@ func withNotice(result, notice string) string { return strings.TrimSuffix(result
 
 // confirmRule confirms a rule with this age, or its removal if the age is 0.
 func (a *deleteCommands) confirmRule(ctx context.Context, c *client.Client, given consent, rule client.RetentionRule, age time.Duration) (notice string, _ error) {
-	effect := ageEffect(age) + "A rule for a longer prefix overrides this.\n"
+	effect := ageEffect(age)
+	if rule.Idle != "" {
+		effect = fmt.Sprintf("Existing and new streams will be permanently deleted %s after their last append.\n", spell(age))
+	}
+	effect += "A rule for a longer prefix overrides this.\n"
 	switch age {
 	case streamops.Forever:
 		return "", nil

@@ -111,6 +111,7 @@ func examples() map[string][]string {
 			"strandline retention set logs/ --age 7d --dry-run",
 			"strandline retention set logs/audit/ --age 1y",
 			"strandline retention set logs/legal/ --age forever",
+			"strandline retention set wf/ --idle 7d",
 		},
 		"retention confirm":   {"strandline retention confirm"},
 		"retention ls":        {"strandline retention ls"},

@@ -51,7 +51,7 @@ func detailCells(d *client.StreamDetails) []string {
 		written = d.LastWrite.Format(time.RFC3339)
 	}
 	if d.Retention != nil {
-		age = d.Retention.Age
+		age = ruleText(*d.Retention)
 	}
 	return []string{about + countText(d.Rows), about + bytesText(d.Bytes), num(d.Shard), written, age}
 }

@@ -91,6 +91,10 @@ func (w *writer) StreamEnds(context.Context, segment.Shard, segment.Seq) (map[st
 	return nil, 1, nil
 }
 
+func (w *writer) PauseEach(ctx context.Context, streams []string) ([]segment.Shard, func(), error) {
+	return w.PauseStreams(ctx, streams[0], false)
+}
+
 func (w *writer) PauseStreams(context.Context, string, bool) ([]segment.Shard, func(), error) {
 	return []segment.Shard{0}, func() {}, nil
 }

@@ -520,13 +520,16 @@ paths:
       x-scope: admin
       x-kind: filtered
       summary: Create or replace a retention rule
-      description: The longest matching prefix applies. An auditor permanently deletes older rows without waiting for consumers.
+      description: The longest matching prefix applies. Give either age or idle. Data is deleted permanently, without waiting for consumers.
       parameters:
         - $ref: "#/components/parameters/rulePrefix"
         - name: age
           in: query
-          required: true
           description: How long to keep rows after they arrive, such as 12h, 7d or 1y, or forever.
+          schema: {type: string}
+        - name: idle
+          in: query
+          description: Delete each whole stream once nothing has been appended to it for this long, such as 7d. Kafka partitions are kept.
           schema: {type: string}
         - $ref: "#/components/parameters/dryRun"
       responses:
@@ -838,8 +841,12 @@ paths:
       x-scope: read
       x-kind: named
       summary: Read the rows after a cursor without moving it
-      description: Creates the cursor at the first live row if necessary. Fails with trimmed or deleted if unacknowledged rows were deleted, until the cursor is reset.
+      description: Creates the cursor at the first live row if necessary. Fails with trimmed or deleted if unacknowledged rows were deleted, until the cursor is reset. A pull that waits also fails with deleted if the stream is deleted meanwhile.
       parameters:
+        - name: Strandline-Processed
+          in: header
+          description: The token of the last row that this consumer has processed. With wait, a delete of the stream since that row also fails the pull.
+          schema: {type: string}
         - name: limit
           in: query
           description: Maximum number of rows.
@@ -1822,6 +1829,7 @@ components:
       properties:
         prefix: {type: string}
         age: {type: string}
+        idle: {type: string}
         expiring:
           description: In a dry run, an estimate of what would expire now.
           type: object

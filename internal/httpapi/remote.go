@@ -51,7 +51,7 @@ const (
 // forwardedHeaders are the request headers that an owner receives.
 var forwardedHeaders = []string{
 	"Authorization", "Accept", "Content-Type", "Content-Encoding", "Traceparent", "Tracestate", "User-Agent",
-	idempotencyHeader, producersOfHeader, lastEventHeader, endMarkerHeader, requestHeader, decodeHeader,
+	idempotencyHeader, producersOfHeader, lastEventHeader, endMarkerHeader, requestHeader, decodeHeader, processedHeader,
 }
 
 // Remote is the broker's transport between writers.
@@ -104,7 +104,8 @@ type ownerRefusal struct {
 func (e *ownerRefusal) Error() string { return e.Unwrap().Error() }
 
 func (e *ownerRefusal) Unwrap() error {
-	return &broker.OwnerError{Code: e.Code, Message: cmp.Or(e.Detail, e.Title), RetryAfter: e.retryAfter}
+	from, _ := broker.ParsePosition("from", e.From, 0) // most problems have none
+	return &broker.OwnerError{Code: e.Code, Message: cmp.Or(e.Detail, e.Title), RetryAfter: e.retryAfter, From: from.Pos}
 }
 
 // peerCall is a request to another writer.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/streams/streamops"
 )
@@ -15,9 +16,33 @@ import (
 // RetentionRule is a rule, or the response to a change of one.
 type RetentionRule struct {
 	Prefix string `json:"prefix"`
-	Age    string `json:"age,omitempty"` // absent after a removal
+	Age    string `json:"age,omitempty"` // a rule has either this or Idle, and a removal neither
+	Idle   string `json:"idle,omitempty"`
 	// Expiring is set by a dry run.
 	Expiring *streamops.Expiring `json:"expiring,omitempty"`
+}
+
+func ruleOut(r catalog.Rule) RetentionRule {
+	if r.Idle {
+		return RetentionRule{Prefix: r.Prefix, Idle: streamops.FormatAge(r.Age)}
+	}
+	return RetentionRule{Prefix: r.Prefix, Age: streamops.FormatAge(r.Age)}
+}
+
+// ruleOf parses the rule for a prefix.
+func ruleOf(q url.Values, prefix string) (catalog.Rule, error) {
+	if q.Has("age") && q.Has("idle") {
+		return catalog.Rule{}, fmt.Errorf("%w: give age or idle, not both, because an age deletes parts of a stream", broker.ErrInvalid)
+	}
+	name, parse := "age", streamops.ParseAge
+	if q.Has("idle") {
+		name, parse = "idle", streamops.ParseIdle
+	}
+	age, err := parse(q.Get(name))
+	if err != nil {
+		return catalog.Rule{}, fmt.Errorf("%w: %s=%.64q: %w", broker.ErrInvalid, name, q.Get(name), err)
+	}
+	return catalog.Rule{Prefix: prefix, Age: age, Idle: q.Has("idle")}, nil
 }
 
 // replying adapts a handler that returns a JSON document.
@@ -45,7 +70,7 @@ func (s *server) listRules(w http.ResponseWriter, r *http.Request) ([]RetentionR
 	rules, err := s.session(w, r).Rules(r.Context())
 	out := []RetentionRule{}
 	for _, prefix := range slices.Sorted(maps.Keys(rules)) {
-		out = append(out, RetentionRule{Prefix: prefix, Age: streamops.FormatAge(rules[prefix])})
+		out = append(out, ruleOut(rules.Rule(prefix)))
 	}
 	return out, err
 }
@@ -65,10 +90,11 @@ func (s *server) changeRule(w http.ResponseWriter, r *http.Request) (out Retenti
 	}
 	change := streamops.RuleChange{Prefix: out.Prefix, Remove: r.Method == http.MethodDelete}
 	if !change.Remove {
-		if change.Age, err = streamops.ParseAge(q.Get("age")); err != nil {
-			return out, fmt.Errorf("%w: age=%.64q: %w", broker.ErrInvalid, q.Get("age"), err)
+		rule, err := ruleOf(q, out.Prefix)
+		if err != nil {
+			return out, err
 		}
-		out.Age = streamops.FormatAge(change.Age)
+		change.Age, change.Idle, out = rule.Age, rule.Idle, ruleOut(rule)
 	}
 	switch dryRun, err := boolParam(q, "dry_run"); {
 	case err != nil:

@@ -97,7 +97,7 @@ func (s *server) table() []route {
 		filtered(managed(unary("DELETE", "/v1/streams", ScopeAdmin, replying(s, s.removePrefix), "prefix", "dry_run", "purge", "force", "owned"))),
 		named(managed(unary("POST", "/v1/purges", ScopeRead, replying(s, s.findPurges)))),
 		filtered(managed(unary("GET", retentionPattern, ScopeRead, replying(s, s.listRules)))),
-		filtered(managed(unary("PUT", retentionPattern, ScopeAdmin, replying(s, s.changeRule), "prefix", "age", "dry_run"))),
+		filtered(managed(unary("PUT", retentionPattern, ScopeAdmin, replying(s, s.changeRule), "prefix", "age", "idle", "dry_run"))),
 		filtered(managed(unary("DELETE", retentionPattern, ScopeAdmin, replying(s, s.changeRule), "prefix", "dry_run"))),
 		filtered(managed(unary("GET", protectedPattern, ScopeRead, replying(s, s.listProtected)))),
 		filtered(managed(unary("PUT", protectedPattern, ScopeAdmin, replying(s, s.changeProtection), "prefix"))),

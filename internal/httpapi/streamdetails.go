@@ -3,6 +3,7 @@ package httpapi
 import (
 	"net/url"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/streams/streamops"
 )
@@ -39,7 +40,7 @@ func detailsOf(st *broker.Stream) *StreamDetails {
 	}
 	d := &StreamDetails{Details: *st.Details, Cursors: st.Cursors}
 	if d.RuleAge != 0 {
-		d.Retention = &RetentionRule{Prefix: d.RulePrefix, Age: streamops.FormatAge(d.RuleAge)}
+		d.Retention = new(ruleOut(catalog.Rule{Prefix: d.RulePrefix, Age: d.RuleAge, Idle: d.RuleIdle}))
 	}
 	return d
 }

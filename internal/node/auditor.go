@@ -62,5 +62,8 @@ func (n *Node) NewAuditor(cfg AuditorConfig) (*auditor.Auditor, error) {
 func (n *Node) newExpirer(cat catalog.Catalog) *streamops.Manager {
 	m := streamops.New(cat, n.Classes, nil)
 	m.SizeCaches(n.heap.StreamCaches())
+	if n.standsIn {
+		m.AssumeNoWriters()
+	}
 	return m
 }

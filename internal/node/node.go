@@ -58,6 +58,7 @@ type Node struct {
 	heap        memlimit.Heap // set by Open
 	opening     *Opening      // likewise
 	partial     bool
+	standsIn    bool // see StandIn
 	closers     []func() error
 	unverified  []*unverified // see BucketsVerified
 	prefetching []*prefetcher // see Config.Stream

@@ -13,7 +13,7 @@ import (
 func (n *Node) StandIn(ctx context.Context, cat catalog.Catalog, classes objstore.Classes) (*Node, error) {
 	s := &Node{
 		Catalog: cat, Direct: cat, Classes: classes, Reads: classes, Deployment: n.Deployment,
-		Logger: n.log().With("dry_run", true), Now: n.Now, NewID: n.NewID, heap: n.heap,
+		Logger: n.log().With("dry_run", true), Now: n.Now, NewID: n.NewID, heap: n.heap, standsIn: true,
 	}
 	if err := s.guard(ctx, false); err != nil {
 		return nil, err

@@ -70,7 +70,7 @@ func (w *Writer) Start(ctx context.Context, c WriterConfig, top catalog.Topology
 		return nil, err
 	}
 	stalls := health.StallReporter{Node: c.Node, State: c.Node.Catalog, Logger: c.Logger, Shards: w.Shards, Auditor: c.Auditor}
-	return []Task{{"writer", epochs.Run}, {"topics", c.Stack.Run}, {"stall reporter", stalls.Run}}, nil
+	return []Task{{"writer", epochs.Run}, {"topics", c.Stack.Run}, {"stall reporter", stalls.Run}, {"idle expiry", c.Stack.Broker.DeleteIdleStreams}}, nil
 }
 
 // Epoch returns the current epoch, or nil before Start has succeeded.

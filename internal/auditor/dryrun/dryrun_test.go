@@ -18,6 +18,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/auditor/dryrun"
+	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/harness/audittest"
 	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/internal/harness/pgserver"
@@ -224,6 +225,17 @@ func TestPlanIncludesTheLastSlotOfADeadWriter(t *testing.T) {
 		t.Errorf("%+v", plan)
 	}
 	x.realRun()
+}
+
+func TestPlanIncludesIdleStreamsThatAnOwnerWouldDelete(t *testing.T) {
+	x := newSite(t, onSQLite(t))
+	x.Must(formatlevel.ForceUpgrade(x.Ctx(), x.DB))
+	x.Must(streamops.New(x.DB, x.Classes, nil).ChangeRule(x.Ctx(), streamops.RuleChange{Prefix: "b", Age: 30 * time.Minute, Idle: true}))
+	x.Slot(audittest.Write{Stream: "b", Rows: 7})
+	x.Clock.Advance(time.Hour)
+	if plan := x.dryRun(x.audit).Plan; plan.Expired.Rows != 7 || x.readable()["b"] != 7 {
+		t.Errorf("%+v", plan)
+	}
 }
 
 func TestPlanIgnoresWhatOthersDoMeanwhile(t *testing.T) {

@@ -41,7 +41,9 @@ func newExpiry(cat catalog.Catalog, classes objstore.Classes) (*expiry, error) {
 
 func rangesOfCuts(cuts []catalog.StreamCut) (ranges []rowRange) {
 	for _, cut := range cuts {
-		if cut.Below.Seq > 0 {
+		if cut.Delete {
+			ranges = append(ranges, rowRange{stream: cut.Name, to: cut.Through})
+		} else if cut.Below.Seq > 0 {
 			ranges = append(ranges, rowRange{stream: cut.Name, to: segment.Pos{Epoch: cut.Below.Epoch, Seq: cut.Below.Seq - 1}})
 		}
 	}

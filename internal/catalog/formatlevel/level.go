@@ -54,7 +54,7 @@ func ReadState(ctx context.Context, state catalog.StateStore) (Level, error) {
 
 // Of returns the level that a journal's state records require.
 func Of(state map[string][]byte) Level {
-	if _, ok := state[statetable.RebuildAfter06]; ok {
+	if _, ok := state[statetable.RebuildAfter06]; ok || hasIdleRule(state) {
 		return Release07
 	}
 	if _, ok := state[statetable.RebuildAfter05]; ok {
@@ -93,4 +93,10 @@ func hasImport(state map[string][]byte) bool {
 		}
 	}
 	return false
+}
+
+// hasIdleRule reports whether the retention rules need Release07. They can reach the journal before its record.
+func hasIdleRule(state map[string][]byte) bool {
+	var rules catalog.PrefixRules
+	return json.Unmarshal(state[catalog.PrefixRulesKey], &rules) == nil && rules.HasIdle()
 }

@@ -19,6 +19,7 @@ const (
 	Expiry       = "expiry/"
 	Forgotten    = "forgotten/"
 	Generation   = catalog.GenerationKey
+	Idle         = "idle/"
 	Journal      = "journal/"
 	Kafka        = "kafka/"
 	Kept         = "kept/"
@@ -138,6 +139,7 @@ var Families = []Family{
 	{Expiry, Transient},
 	{Forgotten, Journaled},
 	{Generation, Recreated},
+	{Idle, Transient},
 	{Journal, Recreated},
 	{Kafka, Journaled},
 	{Kept, Transient},

@@ -27,6 +27,7 @@ const EVENTS = {
   "catalog-failover": ["", "An operator declared database failovers %."],
   "lost-commits": ["bad", "Evidence that the database lost commits was %."],
   "delete": ["", "Stream % was deleted."],
+  "delete-idle": ["", "Idle streams that start with % were deleted."],
   "delete-prefix": ["", "Streams that start with % were deleted."],
   "trim": ["", "Stream % was trimmed."],
   "retention-rule": ["", "The retention rule for prefix % was changed."],

@@ -22,7 +22,8 @@ function consumersOf(status, s) {
 }
 
 const atLeast = (s) => (s.details.partial ? "≥ " : "");
-const keptFor = (status, s) => s.details.retention?.age ?? (status ? retention(status.epoch.retention) : "Shard policy");
+const ruleText = (rule) => (rule?.idle ? `Until idle for ${rule.idle}` : rule?.age);
+const keptFor = (status, s) => ruleText(s.details.retention) ?? (status ? retention(status.epoch.retention) : "Shard policy");
 const statusFor = (page) => (page.limited ? null : page.api.status());
 
 // Returns the lag of the stream's slowest cursor, or of one that needs a reset.

@@ -87,6 +87,7 @@ func Run(t *testing.T, open Open) {
 		{"TeardownBatches", testTeardownBatches},
 		{"ForgetStreams", testForgetStreams},
 		{"TrimStreams", testTrimStreams},
+		{"DeletesNeedTheSameOwners", testDeletesNeedTheSameOwners},
 		{"TrimStreamsWaitsForConsumers", testTrimStreamsWaitsForConsumers},
 		{"StraddlingLong", testStraddlingLong},
 		{"SlotRows", testSlotRows},

@@ -54,3 +54,30 @@ func testTrimStreamsWaitsForConsumers(t *testing.T, open Open) {
 	w.OK(err)
 	Equal(t, "live_from", got[1].LiveFrom.Seq, 4)
 }
+
+func testDeletesNeedTheSameOwners(t *testing.T, open Open) {
+	w := NewWorld(t, open)
+	_, err := w.C.AbsorbSlot(w.Ctx, w.Build("a:2 b:2"))
+	w.OK(err)
+	rows, err := w.C.Chains(w.Ctx)
+	w.OK(err)
+	current := catalog.WhileOwners(w.Ctx, catalog.OwnersOf(rows))
+	for i := range rows {
+		rows[i].Term++
+	}
+	for _, replaced := range []catalog.Owners{catalog.OwnersOf(rows), catalog.OwnersOf(nil)} {
+		ctx := catalog.WhileOwners(w.Ctx, replaced)
+		_, err = w.C.DeleteStream(ctx, "a")
+		w.Is(err, catalog.ErrOwnerChanged, "")
+		_, err = w.C.TrimStream(ctx, "a", segment.Pos{Epoch: w.Chain.Epoch, Seq: 2})
+		w.Is(err, catalog.ErrOwnerChanged, "")
+		_, err = w.C.TrimStreams(ctx, []catalog.StreamCut{{Name: "a", Delete: true}})
+		w.Is(err, catalog.ErrOwnerChanged, "")
+	}
+	s, err := w.C.Stream(w.Ctx, "a")
+	w.OK(err)
+	Equal(t, "live_from after refused deletes", s.LiveFrom, segment.Pos{})
+	s, err = w.C.DeleteStream(current, "a")
+	w.OK(err)
+	Equal(t, "deleted", s.Deleted, true)
+}

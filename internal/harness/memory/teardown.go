@@ -30,6 +30,9 @@ func (c *Catalog) DeleteStream(ctx context.Context, name string) (catalog.Stream
 
 func (c *Catalog) trimStream(ctx context.Context, verb, name string, decide func(catalog.Stream) (catalog.Stream, error)) (out catalog.Stream, err error) {
 	err = c.write(ctx, verb, func(t *tx) error {
+		if err := catalog.CheckOwners(ctx, []string{name}, t.row); err != nil {
+			return err
+		}
 		have, err := t.streamNamed(name)
 		if err != nil {
 			return err

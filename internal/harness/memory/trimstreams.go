@@ -10,6 +10,9 @@ import (
 // TrimStreams implements catalog.Catalog in one transaction.
 func (c *Catalog) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) (out []catalog.Stream, err error) {
 	err = c.write(ctx, "TrimStreams", func(t *tx) error {
+		if err := catalog.CheckOwners(ctx, column.CutNames(cuts), t.row); err != nil {
+			return err
+		}
 		if err := catalog.CheckCutConsumers(cuts, t.row); err != nil && !t.skip[Consumer] {
 			return err
 		}

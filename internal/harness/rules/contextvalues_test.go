@@ -14,6 +14,7 @@ var contextValues = map[string]string{
 	". a custom value": "adds none: untilClose passes on the values of the caller's context",
 
 	"catalog sessionKey{}": "crosses the methods of catalog.Catalog, to bind its operations to a database session",
+	"catalog ownersKey{}":  "crosses the methods of catalog.Catalog, to bind its trims and deletes to the terms of their shards",
 
 	"internal/base/stall watchKey{}": "only observes: it records when work last made progress",
 	"internal/base/wakeup taskKey{}": "crosses the catalog and store interfaces, to name a goroutine; only the simulator sets it",

@@ -39,6 +39,7 @@ func (s *Sim) startCallers() {
 	if !s.cfg.brokers {
 		return
 	}
+	s.startIdleExpiry()
 	for _, name := range sortedKeys(s.cfg.callers()) {
 		s.begin(name)
 	}
@@ -105,6 +106,7 @@ func (p *process) listen(ctx context.Context) (serve func(*localtier.Writer, cat
 	b := parts.New(broker.RoleWriter, broker.Options{
 		Logger: p.log(), Remote: remote, AutoAddress: p.name, Hold: brokerHold, FollowPoll: followPoll, Stopping: ctx.Done(),
 	})
+	stopExpiry := p.deleteIdleStreams(ctx, b)
 	l := &listener{p: p, handler: httpapi.Handler(httpapi.Deps{Broker: b, Remote: remote, Run: p.runID(), Logger: p.log()})}
 	serve = func(w *localtier.Writer, t catalog.Topology) {
 		b.Serve(s.cfg.Hooks.writer(recordingWriter{w, p, p.machine.life}), t)
@@ -113,6 +115,7 @@ func (p *process) listen(ctx context.Context) (serve func(*localtier.Writer, cat
 		s.listeners[p.name] = l
 	}
 	return serve, func() {
+		stopExpiry()
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.listeners[p.name] == l {

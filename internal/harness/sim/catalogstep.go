@@ -31,6 +31,7 @@ func (stepCatalog) Close() error { return nil }
 
 // TrimStreams makes each trim a step of its own, unless they must check consumers, must spare later rows or are of partitions.
 func (c stepCatalog) TrimStreams(ctx context.Context, cuts []catalog.StreamCut) ([]catalog.Stream, error) {
+	c.p.beforeIdleCommit(cuts)
 	needsBatch := func(cut catalog.StreamCut) bool {
 		return cut.AckedIn != segment.Chain{} || cut.Through != segment.Pos{} || topic.DefaultPrefix.Has(cut.Name)
 	}

@@ -164,7 +164,10 @@ func (k *checker) overtook(c *httpClient, end said) {
 	defer k.sim.applying.Unlock()
 	var next segment.Pos
 	if n := len(c.followed); n > 0 {
-		next = c.followed[n-1].row().at.Next()
+		next = c.followed[n-1].row().at
+		if end.Code != "deleted" { // a delete also ends a follower that has every row
+			next = next.Next()
+		}
 	}
 	k.sim.cat.View(func(v memory.View) {
 		if !k.overtaken(v, c.stream, next) {

@@ -191,7 +191,12 @@ func (k *checker) trimmed(v memory.View, c *call) {
 		if c.what == "cat DeleteStream" || resumesDelete {
 			may = later(may, s.Last.Next())
 		}
-		if k.sim.cfg.topics {
+		if k.sim.cfg.idles && c.p.audits && k.sim.retained { // with rules, a shard's retention trims
+			may = s.LiveFrom
+		}
+		if s.Name == idleStream {
+			k.expiredWhole(s, c)
+		} else if k.sim.cfg.topics {
 			k.trimAsked(s, later(was, may), c)
 		} else if may.Less(s.LiveFrom) {
 			k.violated("I1", "stream %q: live_from is %s, the operator asked for %s at most", s.Name, s.LiveFrom, may)

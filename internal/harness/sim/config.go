@@ -84,6 +84,7 @@ type Config struct {
 	deletes bool
 	// prefixCursor replaces them with the members of a prefix cursor (WithPrefixCursor).
 	prefixCursor bool
+	idles        bool // see WithIdleExpiry
 	forgets      bool // GCMaxAge is short in every seed
 	// finishes is how often a stream is deleted and then left alone, so that it can be forgotten.
 	finishes int

@@ -30,6 +30,9 @@ func (c Config) WithDeletes() Config {
 }
 
 func (c *Config) callers() map[string]func(*httpClient) {
+	if c.idles {
+		return idleCallers
+	}
 	if c.deletes {
 		return deleteCallers
 	}

@@ -103,7 +103,7 @@ func (k *checker) noteCut(v memory.View, c *call) {
 		return
 	default: // each prefix that is deleted is also the name of the only stream that has it
 		others = k.topics.justDeleted
-		names := append([]string{deletedStream}, streamNames...)
+		names := append([]string{deletedStream, idleStream}, streamNames...)
 		for _, p := range partitions {
 			names = append(names, streamOf(p))
 		}

@@ -53,6 +53,7 @@ type Sim struct {
 	stepped      time.Duration           // what the database's clock is ahead
 	probed       map[string]*process     // the latest writer at each address
 	listeners    map[string]*listener    // by address
+	expiring     chan struct{}           // has a value when an owner is about to delete the idle stream
 	servers      map[string]*topicServer // likewise
 	placed       map[placement]recordingWriter
 

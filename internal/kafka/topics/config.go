@@ -248,9 +248,9 @@ func retentionValue(age time.Duration) string {
 
 // describe reports the retention of the rule that applies, which may be one for a shorter prefix.
 func (r Definition) describe(name, streams string, rules catalog.PrefixRules) Topic {
-	t, o := Topic{Name: name, ID: r.UUID(), Partitions: r.Partitions, Factors: r.Factors, Deleting: r.Deleting, Import: r.Import}, r.overrides(rules[streams])
+	t, o := Topic{Name: name, ID: r.UUID(), Partitions: r.Partitions, Factors: r.Factors, Deleting: r.Deleting, Import: r.Import}, r.overrides(rules.Rule(streams).RowAge())
 	t.ImportChecked = r.ImportChecked
-	cluster, effective := withRule(r.defaults, rules[prefixOf(name, streams)]), r.effective(o)
+	cluster, effective := withRule(r.defaults, rules.Rule(prefixOf(name, streams)).RowAge()), r.effective(o)
 	names := slices.AppendSeq(slices.Collect(maps.Keys(configs)), maps.Keys(o))
 	names = slices.AppendSeq(names, maps.Keys(cluster.Configs))
 	slices.Sort(names)

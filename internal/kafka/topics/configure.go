@@ -246,7 +246,7 @@ func (e *topicEdit) apply(rec *Definition, rules catalog.PrefixRules) (rule *str
 		rec.ID, rec.Partitions, rec.Factors = e.id, e.create.Partitions, Factors{int16(factor)}.shortest()
 		refusal = cmp.Or(checkPartitions(rec.Partitions), checkFactor(factor))
 	}
-	o := was.overrides(rules[e.streams])
+	o := was.overrides(rules.Rule(e.streams).RowAge())
 	before, ageBefore := maps.Clone(o), was.effective(o).age()
 	if e.Replace {
 		o = o.keptOnReplace()

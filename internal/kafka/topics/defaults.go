@@ -93,7 +93,7 @@ func (e *defaultsEdit) try(ctx context.Context) error {
 	if tx.rules, err = e.broker.Parts().Streams.EditRules(ctx); err != nil {
 		return err
 	}
-	before := withRule(stored, tx.rules.Rules[string(e.prefix)])
+	before := withRule(stored, tx.rules.Rules.Rule(string(e.prefix)).RowAge())
 	after, err := e.applyToDefaults(before)
 	if err != nil {
 		return err
@@ -151,13 +151,13 @@ func (tx *editTransaction) changePolicy(ctx context.Context, prefix topic.Prefix
 		if len(tx.changes) == maxPolicyChanges {
 			return 0, fmt.Errorf("%w: the default would change the cleanup policy of more than %d topics; set %s on the topics instead", broker.ErrInvalid, maxPolicyChanges, cleanupConfig)
 		}
-		own := rec.overrides(tx.rules.Rules[streams])
+		own := rec.overrides(tx.rules.Rules.Rule(streams).RowAge())
 		rec.defaults = to
 		rec.setOverrides(own)
 		if err := rec.checkPartitionRules(name, streams, tx.rules.Rules); err != nil {
 			return 0, err
 		}
-		if age := rec.Configs.age(); age != tx.rules.Rules[streams] {
+		if age := rec.Configs.age(); age != tx.rules.Rules.Rule(streams).RowAge() {
 			if _, err := tx.rules.Apply(streamops.RuleChange{Prefix: streams, Age: age, Remove: age == 0}); err != nil {
 				return 0, err
 			}

@@ -46,7 +46,7 @@ func PurgesPrefix(r catalog.AuditRow) bool {
 }
 
 // eventsOnStreams are the kinds of events whose subject can be a stream's name.
-var eventsOnStreams = []string{"cursor-create", "cursor-delete", "cursor-reset", "delete", "delete-kept", "delete-prefix", "purge-versions", "retention-rule", "trim"}
+var eventsOnStreams = []string{"cursor-create", "cursor-delete", "cursor-reset", "delete", "delete-idle", "delete-kept", "delete-prefix", "purge-versions", "retention-rule", "trim"}
 
 // EraseName returns an event with PurgedName in place of the stream or prefix that it is about, if that is purged.
 func EraseName(r catalog.AuditRow, purged func(name string) bool) catalog.AuditRow {

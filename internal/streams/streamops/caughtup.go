@@ -8,16 +8,16 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// CaughtUp reports whether a cursor exists and is past every published row of its stream, and
-// returns its position. It costs a fraction of OpenCursor.
-func (m *Manager) CaughtUp(ctx context.Context, id CursorID) (next segment.Pos, caughtUp bool, _ error) {
+// CursorAndStream returns the position of an existing cursor, and its stream, which is zero without
+// published rows. They show whether it has caught up, at a fraction of the cost of OpenCursor.
+func (m *Manager) CursorAndStream(ctx context.Context, id CursorID) (next segment.Pos, _ catalog.Stream, _ error) {
 	c, err := m.loadCursor(ctx, id)
 	if err != nil {
-		return next, false, err
+		return next, catalog.Stream{}, err
 	}
 	s, err := m.cat.Stream(ctx, id.Stream)
 	if errors.Is(err, catalog.ErrNotFound) {
-		return c.Next, true, nil
+		return c.Next, catalog.Stream{}, nil
 	}
-	return c.Next, err == nil && s.Last.Less(c.Next), err
+	return c.Next, s, err
 }

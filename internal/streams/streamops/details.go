@@ -50,12 +50,15 @@ type Details struct {
 	// RulePrefix and RuleAge are the stream's retention rule. RuleAge is 0 if it has none.
 	RulePrefix string        `json:"-"`
 	RuleAge    time.Duration `json:"-"`
+	// RuleIdle means that RuleAge is the time after its last append at which the stream is deleted.
+	RuleIdle bool `json:"-"`
 }
 
 // Describer caches what the streams of one listing share. It is not safe for concurrent use.
 type Describer struct {
 	m      *Manager
 	rules  catalog.PrefixRules
+	idle   idleRules
 	epochs []catalog.Topology
 	times  map[segment.Chain]*arrivals
 }
@@ -91,6 +94,9 @@ func (d *Describer) Describe(ctx context.Context, streams []catalog.Stream) ([]D
 		}
 		out[i] = Details{Shard: segment.ShardOf(s.Name, d.epochs[len(d.epochs)-1].Shards), LastWrite: written}
 		out[i].RulePrefix, out[i].RuleAge = d.rules.Match(s.Name)
+		if idle := d.idle.of(s.Name); idle != 0 {
+			out[i].RuleAge, out[i].RuleIdle = idle, true
+		}
 		if !s.Deleted && s.Last.Epoch != 0 {
 			live = append(live, i)
 		}
@@ -116,6 +122,9 @@ func (d *Describer) load(ctx context.Context, streams []catalog.Stream) (err err
 		return nil
 	}
 	if d.rules, err = d.m.Rules(ctx); err != nil {
+		return err
+	}
+	if d.idle, err = d.m.loadIdleRules(ctx, d.rules); err != nil {
 		return err
 	}
 	d.epochs, err = d.m.cat.Topologies(ctx)

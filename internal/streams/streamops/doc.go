@@ -11,6 +11,7 @@
 //	cursors/~<hex prefix>/<name> one prefix cursor
 //	workers/…                    the leases of its members
 //	expiry/<chain>               how far expiry has got; losing it only costs a scan
+//	idle/<chain>/<hash>          streams that the chain's owner is to delete if they are still idle
 //
 // Rows are deleted by ordinary trims. The auditor removes their bytes as for any other trim.
 package streamops

@@ -26,6 +26,8 @@ type progress struct {
 	Ages         map[time.Duration]frontier `json:"ages"`
 	// Dated is the digest of the streams that the frontiers have skipped. It must match likewise.
 	Dated uint64 `json:"dated,omitempty"`
+	// IdleEpoch is the epoch whose owners were asked to delete idle streams, if any. It must match likewise.
+	IdleEpoch segment.Epoch `json:"idle_epoch,omitempty"`
 	// PolicySeq and PolicySlot are where the watermark would be without rules.
 	PolicySeq  segment.Seq `json:"policy_seq"`
 	PolicySlot segment.ID  `json:"policy_slot"`
@@ -57,18 +59,21 @@ type expiry struct {
 	policy *catalog.Retention
 	// visit receives batches in which each stream's spans are in order.
 	visit func([]expiredSpan) error
+	// visitIdle receives the streams that have been idle for as long as their rule allows.
+	visitIdle func([]catalog.Stream) error
 	// saveArrivals allows the run to store arrival times.
 	saveArrivals bool
 
 	now      time.Time
+	idle     idleRules
 	epochs   []catalog.Topology
 	progress map[segment.Chain]*progress
 }
 
 var errRulesChanged = errors.New("the retention rules changed")
 
-// Expire trims the rows that have outlived their rule, and returns the number of trims. It calls
-// allow before each batch of trims, and stops with its error.
+// Expire trims the rows that have outlived their rule, and returns the number of trims. It deletes idle
+// streams, or asks their owners to. It calls allow before each batch, and stops with its error.
 func (m *Manager) Expire(ctx context.Context, allow func(context.Context) error) (trims int, err error) {
 	err = dbsession.Run(ctx, m.cat, func(ctx context.Context) error {
 		n, err := m.expireAllChains(ctx, allow)
@@ -83,23 +88,27 @@ func (m *Manager) expireAllChains(ctx context.Context, allow func(context.Contex
 	if err != nil {
 		return 0, err
 	}
+	rules, version, err := catalog.ReadPrefixRules(ctx, m.state)
+	if err != nil {
+		return 0, errors.Join(err, m.recordLongChains(ctx, chains))
+	}
 	err = journal.BatchRepeatable(ctx, func(ctx context.Context) (err error) {
-		trims, err = m.expire(ctx, chains, allow)
+		trims, err = m.expire(ctx, chains, rules, version, allow)
 		return err
 	})
+	if rules.HasIdle() {
+		// This has its own journal entries, because a delete is not made again once a new stream has the name.
+		deleted, idleErr := m.DeleteIdle(ctx, unowned{m, allow})
+		trims, err = trims+deleted.Streams, errors.Join(err, idleErr)
+	}
 	return trims, errors.Join(err, m.recordLongChains(ctx, chains))
 }
 
-func (m *Manager) expire(ctx context.Context, chains []catalog.ChainRow, allow func(context.Context) error) (trims int, err error) {
-	rules, version, err := catalog.ReadPrefixRules(ctx, m.state)
-	if err != nil || len(rules) == 0 || rules.Held() {
-		return 0, err
+func (m *Manager) expire(ctx context.Context, chains []catalog.ChainRow, rules catalog.PrefixRules, version int64, allow func(context.Context) error) (trims int, err error) {
+	if len(rules) == 0 || rules.Held() {
+		return 0, nil
 	}
 	dated, err := m.loadDated(ctx, rules)
-	if err != nil {
-		return 0, err
-	}
-	stored, err := m.loadProgress(ctx, version, dated.digest())
 	if err != nil {
 		return 0, err
 	}
@@ -114,12 +123,24 @@ func (m *Manager) expire(ctx context.Context, chains []catalog.ChainRow, allow f
 		trims += len(trimmed)
 		return err
 	}}
+	requests := idleRequester{expiry: &run, rulesVersion: version, allow: allow, unsent: map[idleGroup][]idleStream{}}
+	run.visitIdle = func(streams []catalog.Stream) error { return requests.add(ctx, streams) }
 	if err := run.begin(ctx); err != nil {
+		return 0, err
+	}
+	stored, err := run.loadProgress(ctx, version)
+	if err != nil {
+		return 0, err
+	}
+	if err := requests.dropOutdated(ctx); err != nil {
 		return 0, err
 	}
 	err = errors.Join(run.scanChains(ctx, chains, stored), run.scanDated(ctx))
 	if errors.Is(err, errRulesChanged) {
 		return trims, nil // the next run applies the new rules
+	}
+	if unsent := requests.flush(ctx); unsent != nil {
+		return trims, errors.Join(err, unsent)
 	}
 	// A crash here repeats the scan, which finds the streams trimmed.
 	return trims, errors.Join(err, run.saveProgress(ctx, chains, version))
@@ -154,12 +175,12 @@ func cutsOf(spans []expiredSpan) (cuts []catalog.StreamCut) {
 }
 
 // loadProgress returns the usable progress records by key.
-func (m *Manager) loadProgress(ctx context.Context, rulesVersion int64, dated uint64) (map[string]*progress, error) {
-	records, err := catalog.AllState(ctx, m.state, progressPrefix)
-	stored := map[string]*progress{}
+func (e *expiry) loadProgress(ctx context.Context, rulesVersion int64) (map[string]*progress, error) {
+	records, err := catalog.AllState(ctx, e.state, progressPrefix)
+	stored, dated := map[string]*progress{}, e.dated.digest()
 	for _, rec := range records {
 		var p progress
-		if json.Unmarshal(rec.Value, &p) == nil && p.RulesVersion == rulesVersion && p.Dated == dated && p.Ages != nil {
+		if json.Unmarshal(rec.Value, &p) == nil && p.RulesVersion == rulesVersion && p.Dated == dated && p.IdleEpoch == e.idleEpoch() && p.Ages != nil {
 			stored[rec.Key] = &p
 		}
 	}
@@ -172,7 +193,7 @@ func (e *expiry) saveProgress(ctx context.Context, chains []catalog.ChainRow, ru
 	dated := e.dated.digest()
 	for i := range chains {
 		if p := e.progress[chains[i].Chain]; p.changed {
-			p.RulesVersion, p.Dated = rulesVersion, dated
+			p.RulesVersion, p.Dated, p.IdleEpoch = rulesVersion, dated, e.idleEpoch()
 			value, err := json.Marshal(p)
 			if err != nil {
 				return err
@@ -180,17 +201,15 @@ func (e *expiry) saveProgress(ctx context.Context, chains []catalog.ChainRow, ru
 			changes = append(changes, catalog.StateChange{Key: progressPrefix + chains[i].String(), Value: value, Expect: catalog.AnyVersion})
 		}
 	}
-	for batch := range slices.Chunk(changes, batchSize) {
-		if _, err := e.state.UpdateState(ctx, batch...); err != nil {
-			return err
-		}
-	}
-	return nil
+	return e.updateInBatches(ctx, changes)
 }
 
-// begin reads the time and the epochs.
+// begin reads the time, the epochs and what idle rules need.
 func (e *expiry) begin(ctx context.Context) (err error) {
 	if e.now, err = e.cat.Now(ctx); err != nil {
+		return err
+	}
+	if e.idle, err = e.loadIdleRules(ctx, e.rules); err != nil {
 		return err
 	}
 	e.epochs, err = e.cat.Topologies(ctx)
@@ -213,7 +232,7 @@ func (e *expiry) scanChains(ctx context.Context, chains []catalog.ChainRow, stor
 		}
 		e.progress[chains[i].Chain] = p
 	}
-	ages := slices.Compact(slices.Sorted(maps.Values(e.rules)))
+	ages := agesOf(e.rules)
 	order := catalog.NewEpochOrder(policyView{e.cat, e.progress}, e.epochs)
 	var errs []error
 	for i := range chains {
@@ -226,6 +245,15 @@ func (e *expiry) scanChains(ctx context.Context, chains []catalog.ChainRow, stor
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// agesOf returns the distinct ages and idle times, in order. Each has a frontier.
+func agesOf(rules catalog.PrefixRules) (ages []time.Duration) {
+	for prefix := range rules {
+		ages = append(ages, rules.Rule(prefix).Age)
+	}
+	slices.Sort(ages)
+	return slices.Compact(ages)
 }
 
 // window is the rows from one seq up to another, which have reached some ages since the last run.
@@ -340,6 +368,9 @@ func (w window) isFilledBy(refs []catalog.Ref) bool {
 }
 
 func (e *expiry) visitRefs(ctx context.Context, row *catalog.ChainRow, refs []catalog.Ref, w window) error {
+	if err := e.findIdle(ctx, refs, w); err != nil {
+		return err
+	}
 	var names []string
 	var spans []expiredSpan
 	for i := range refs {

@@ -34,6 +34,8 @@ type Manager struct {
 	lag    lagCache
 	// keptTimes has the timestamps of the rows at which expiry waits.
 	keptTimes listCache[rowID, int64]
+
+	withoutWriters bool // see AssumeNoWriters
 }
 
 // New returns a Manager. Rules and expiry work with a nil reader.

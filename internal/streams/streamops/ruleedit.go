@@ -86,8 +86,10 @@ func (e *RuleEdit) Apply(c RuleChange) (undo func(), err error) {
 		c.Age = noRule
 	case c.Age <= 0:
 		return nil, fmt.Errorf("%w: age %v: must be positive", ErrInvalid, c.Age)
+	case c.Idle && c.Age == Forever:
+		return nil, fmt.Errorf("%w: an idle time cannot be forever; to keep the streams, set the age forever", ErrInvalid)
 	}
-	switch e.set(c.Prefix, c.Age); {
+	switch e.set(c.Prefix, c.rule().Stored()); {
 	case !exists && e.bytes > maxRuleBytes:
 		err = fmt.Errorf("%w: %d rules fill their 1 MiB; remove one, or set one rule for a shorter prefix with strandline retention set", ErrRuleLimit, len(e.Rules)-1)
 	case len(e.ages) > maxAges:

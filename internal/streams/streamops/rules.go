@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/timetext"
+	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
@@ -88,7 +89,43 @@ func (m *Manager) ConfirmRules(ctx context.Context) (held bool, err error) {
 type RuleChange struct {
 	Prefix string
 	Age    time.Duration
+	Idle   bool // as in catalog.Rule
 	Remove bool
+}
+
+func (c RuleChange) rule() catalog.Rule {
+	return catalog.Rule{Prefix: c.Prefix, Age: c.Age, Idle: c.Idle}
+}
+
+// ParseIdle reads the time of an idle rule, such as 7d.
+func ParseIdle(text string) (time.Duration, error) {
+	idle, err := timetext.ParseDuration(text)
+	if errors.Is(err, timetext.ErrRange) {
+		return 0, err
+	}
+	if err != nil || idle <= 0 {
+		return 0, errors.New("use a positive duration such as 12h, 7d or 1y")
+	}
+	return idle, nil
+}
+
+// checkIdleRule refuses an idle rule that an older release could meet, or that names only topics.
+func (m *Manager) checkIdleRule(ctx context.Context, prefix string) error {
+	level, err := formatlevel.Read(ctx, m.cat)
+	if err != nil {
+		return err
+	}
+	if level < formatlevel.Release07 {
+		return fmt.Errorf("%w: version 0.6.0 can still use this deployment, and does not know idle rules; upgrade all processes, then run strandline upgrade", ErrInvalid)
+	}
+	topics, err := topic.LoadPrefix(ctx, m.state)
+	if err != nil {
+		return err
+	}
+	if topics != "" && strings.HasPrefix(prefix, string(topics)) {
+		return fmt.Errorf("%w: prefix %q belongs to Kafka topics, which an idle rule never deletes; set an age, or the topic's retention.ms", ErrInvalid, prefix)
+	}
+	return nil
 }
 
 // applyTo returns a changed copy of rules.
@@ -101,6 +138,11 @@ func (c RuleChange) applyTo(rules catalog.PrefixRules) (catalog.PrefixRules, err
 // applyChecked is applyTo, but refuses a change that would let a compacted topic expire. A topic that
 // gets that policy meanwhile also writes the rules, so the caller's update then conflicts.
 func (m *Manager) applyChecked(ctx context.Context, c RuleChange, rules catalog.PrefixRules) (catalog.PrefixRules, error) {
+	if c.Idle {
+		if err := m.checkIdleRule(ctx, c.Prefix); err != nil {
+			return nil, err
+		}
+	}
 	name, err := topic.ExemptedAt(ctx, m.state, rules, c.Prefix)
 	if err != nil {
 		return nil, err
@@ -151,6 +193,11 @@ type Expiring struct {
 
 // PreviewRule reports what would expire now from the streams that a change affects. It stores nothing.
 func (m *Manager) PreviewRule(ctx context.Context, c RuleChange) (Expiring, error) {
+	return m.PreviewRuleWith(ctx, c, func(string) bool { return false })
+}
+
+// PreviewRuleWith is PreviewRule for a caller that knows which streams have unpublished rows, and so are not idle.
+func (m *Manager) PreviewRuleWith(ctx context.Context, c RuleChange, hasUnpublished func(stream string) bool) (Expiring, error) {
 	before, err := m.Rules(ctx)
 	if err != nil {
 		return Expiring{}, err
@@ -160,13 +207,14 @@ func (m *Manager) PreviewRule(ctx context.Context, c RuleChange) (Expiring, erro
 		return Expiring{}, err
 	}
 	before[c.Prefix] = Forever // so that Match finds it
-	applies, age := after.Match(c.Prefix)
-	if exemptAll(after); age != noRule {
-		after[applies] = age
+	applies := after.RuleFor(c.Prefix)
+	if exemptAll(after); applies.Age != noRule {
+		after[applies.Prefix] = applies.Stored()
 	}
 	return m.preview(ctx, after, nil, func(stream string) bool {
 		prefix, age := before.Match(stream)
-		return age != 0 && prefix == c.Prefix
+		affected := age != 0 && prefix == c.Prefix
+		return affected && (!applies.Idle || !hasUnpublished(stream))
 	})
 }
 
@@ -199,6 +247,15 @@ func (m *Manager) preview(ctx context.Context, rules catalog.PrefixRules, policy
 		}
 		return nil
 	}}
+	run.visitIdle = func(idle []catalog.Stream) error {
+		var names []string
+		for i := range idle {
+			if name := idle[i].Name; include(name) && !streams[name] {
+				streams[name], names = true, append(names, name)
+			}
+		}
+		return size.addStreams(ctx, m.cat, names)
+	}
 	chains, err := m.cat.Chains(ctx)
 	if err == nil {
 		err = run.begin(ctx)

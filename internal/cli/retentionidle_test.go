@@ -1,0 +1,27 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestIdleRuleFromTheCommandLine(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	w := startWriter(t, nil, dir)
+	script := func(line string) result { return cli(t, "", with(strings.Fields(line), "--dir", dir)...) }
+	cli(t, "1\n2\n", "append", "wf/a", "--ack", "shared", "--server", w.url).want(t, exitOK)
+	script("retention set wf/").want(t, exitUsage, "--age", "--idle")
+	script("retention set wf/ --idle 1d --age 1d").want(t, exitUsage, "not both")
+	script("retention set wf/ --idle forever").want(t, exitUsage, "--idle")
+	eventually(t, "the stream is idle", func() bool {
+		return strings.Contains(script("retention set wf/ --dry-run --idle 1ms").out, "2 rows")
+	})
+	script("retention set wf/ --idle 0.00001m").want(t, exitUsage, "not months")
+	script("retention set wf/ --idle 1ms").want(t, exitOK, "last append", "1 stream")
+	script("retention ls").want(t, exitOK, "1ms idle")
+	script("streams --long").want(t, exitOK, "1ms idle")
+	script("auditor --once").want(t, exitOK)
+	eventually(t, "the writer has deleted the stream", func() bool { return strings.Contains(script("events").out, "delete-idle") })
+	script("cat wf/a").want(t, exitFailed, "deleted")
+}
