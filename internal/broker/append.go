@@ -122,6 +122,12 @@ func (s *Session) deliverAppend(ctx context.Context, a Append) (res localtier.Re
 }
 
 func (e *epoch) appendHere(ctx context.Context, a *Append) (localtier.Result, error) {
+	done, err := e.awaitTurnOf(ctx, a, nil, nil)
+	if err != nil {
+		a.refund()
+		return localtier.Result{}, err
+	}
+	defer done()
 	res, err := e.writer.AppendWith(ctx, a.Stream, a.Rows, a.options())
 	a.settleCharge(&res, err)
 	return res, a.explain(err)

@@ -116,12 +116,21 @@ func (s *Session) appendManyHere(ctx context.Context, appends []Append, indexes 
 }
 
 func (s *Session) appendToShard(ctx context.Context, appends []Append, indexes []int, results []AppendResult) {
+	done, err := s.awaitTurnOf(ctx, &appends[indexes[0]], appends, indexes[1:])
+	if err != nil {
+		for _, i := range indexes {
+			appends[i].refund()
+			results[i].Err = err
+		}
+		return
+	}
 	local := make([]localtier.StreamAppend, len(indexes))
 	for n, i := range indexes {
 		a := &appends[i]
 		local[n] = localtier.StreamAppend{Stream: a.Stream, Rows: a.Rows, Options: a.options()}
 	}
 	s.writer.AppendMany(ctx, local)
+	done()
 	var moved sync.WaitGroup
 	for n, i := range indexes {
 		a := &appends[i]

@@ -113,6 +113,7 @@ type Broker struct {
 	plans       *recentPlans
 	reads       *memlimit.Pool // see AdmitRead
 	accounts    access.Accounts
+	shares      appendShares
 	deliveries  deliveries
 	workers     workers
 	queuedBytes atomic.Int64 // of all prefixQueues

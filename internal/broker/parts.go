@@ -35,6 +35,7 @@ type Writer interface {
 	AppendWith(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (localtier.Result, error)
 	AppendMany(ctx context.Context, appends []localtier.StreamAppend)
 	Confirm(ctx context.Context, shard segment.Shard, term segment.Term, last segment.Seq, ack localtier.Ack) (current bool, _ error)
+	Capacity() localtier.Capacity
 	Flush(ctx context.Context) error
 	PauseStreams(ctx context.Context, name string, prefix bool) (shards []segment.Shard, resume func(), err error)
 	PauseEach(ctx context.Context, streams []string) (shards []segment.Shard, resume func(), err error)

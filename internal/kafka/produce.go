@@ -144,9 +144,11 @@ func decodeProduce(r *reader, version int16) (*produceRequest, error) {
 // backpressure stops the connection. It releases held after the response.
 func (c *conn) enqueueProduce(body []byte, held reservation) error {
 	var respond func()
+	acknowledged := c.awaitTurn(len(body))
 	defer func() { // also after a panic
 		c.queue(func() {
 			defer held.release()
+			defer acknowledged()
 			if respond != nil {
 				respond()
 			}

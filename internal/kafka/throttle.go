@@ -41,6 +41,18 @@ func (c *conn) awaitAppendQuota() {
 	}
 }
 
+// awaitTurn delays a Produce for the sake of other callers. During a drain it is stored at once.
+func (c *conn) awaitTurn(bytes int) (acknowledged func()) {
+	if c.account == nil {
+		return func() {}
+	}
+	done, err := c.session().AdmitProduce(c.waiting, bytes)
+	if err != nil {
+		return func() {}
+	}
+	return done
+}
+
 // chargeProduce returns how long the client is to pause.
 func chargeProduce(account *access.Account, bytes int) time.Duration {
 	account.ChargeAppend(int64(bytes))

@@ -84,7 +84,7 @@ func (m *Sender) cutPieces(s *Mirror, spans []mirrorSpan, key *mirror.Key) ([]mi
 		}
 		raw, stored = raw+n, stored+int64(len(pieces[i].Data))
 	}
-	s.load.compressed(raw, stored)
+	m.budget.compressed(&s.load, raw, stored)
 	return pieces, m.budget.reserve(&s.load, stored)
 }
 

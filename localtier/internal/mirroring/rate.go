@@ -36,17 +36,19 @@ const (
 // fallen, because alternating would cost both the uploads and the commits.
 type mirrorBudget struct {
 	limitedAt atomic.Int64 // the last delay or refusal, in Unix nanoseconds
+	capacity  atomic.Pointer[Capacity]
 
 	// The fields below belong to the sender.
 	ceiling  float64
 	maxDelay time.Duration
 	database throughput
 
-	now       time.Time // when the current commit was begun
-	sustained float64   // by the database
-	tokens    float64   // bytes; at most those of one second, and negative while shards are delayed
-	active    []*shardLoad
-	decayed   time.Time
+	now         time.Time // when the current commit was begun
+	sustained   float64   // by the database
+	tokens      float64   // bytes; at most those of one second, and negative while shards are delayed
+	active      []*shardLoad
+	raw, stored float64 // recent bytes of all shards before and after compression, even if they were refused
+	decayed     time.Time
 }
 
 // shardLoad is one shard's use of the mirrorBudget.
@@ -66,7 +68,9 @@ type shardLoad struct {
 }
 
 func newMirrorBudget(ceiling int64, maxDelay time.Duration) *mirrorBudget {
-	return &mirrorBudget{ceiling: float64(ceiling), maxDelay: maxDelay}
+	b := &mirrorBudget{ceiling: float64(ceiling), maxDelay: maxDelay, sustained: math.Inf(1)}
+	b.publishCapacity()
+	return b
 }
 
 // limit is in bytes per second.
@@ -81,7 +85,8 @@ func (b *mirrorBudget) advance(now time.Time) {
 		return
 	}
 	decay := math.Exp(-now.Sub(b.decayed).Seconds())
-	b.decayed = now
+	b.publishCapacity()
+	b.raw, b.stored, b.decayed = b.raw*decay, b.stored*decay, now
 	for _, l := range b.active {
 		l.rate *= decay
 		if l.rate < 1 {
@@ -153,8 +158,9 @@ func (b *mirrorBudget) tight(l *shardLoad) bool {
 	return l.ratio < incompressible && (!l.measured.IsZero() || b.tokens < b.limit()/2)
 }
 
-// compressed updates the ratio. A small sample changes it little.
-func (l *shardLoad) compressed(raw, stored int64) {
+// compressed updates the ratios. A small sample changes them little.
+func (b *mirrorBudget) compressed(l *shardLoad, raw, stored int64) {
+	b.raw, b.stored = b.raw+float64(raw), b.stored+float64(stored)
 	sample, weight := float64(stored)/float64(raw), min(float64(raw)/(8<<10), 0.5)
 	l.ratio = cmp.Or(l.ratio, sample)*(1-weight) + sample*weight
 }
