@@ -169,3 +169,43 @@ func TestAHeavyShardIsUploadedBeforeMirrorMax(t *testing.T) {
 		}
 	})
 }
+
+func TestCompressionResumesAfterIncompressibleRows(t *testing.T) {
+	const size, appends = 64 << 10, 32
+	withSlowDatabase(t, 1, 1<<30, Config{}, func(t *testing.T, b *slowBucket, d *slowDatabase) {
+		for range 10 {
+			b.appendMirrored(b.streams[0], incompressible(size))
+		}
+		d.take()
+		for range appends {
+			b.append(b.streams[0], size, AckMirrored)
+		}
+		uncompressed := slices.DeleteFunc(d.take(), func(c commitSize) bool { return c.bytes < size })
+		if n := len(uncompressed); n == 0 || n >= 8 {
+			t.Errorf("%d of %d commits were not compressed, want only the first few", n, appends)
+		}
+	})
+}
+
+func TestCapacityFollowsTheLimitAndTheCompression(t *testing.T) {
+	const limit = 1 << 20
+	withSlowDatabase(t, 1, 1<<30, Config{MirrorRate: limit}, func(t *testing.T, b *slowBucket, _ *slowDatabase) {
+		b.offer(3, limit/2)
+		sustained := b.writer.Capacity().Sustained
+		if sustained < limit/2 || sustained > limit {
+			t.Errorf("the capacity is %.0f bytes per second", sustained)
+		}
+		b.offer(3, 4*limit)
+		b.offer(3, int(sustained))
+		if got := b.offer(3, int(sustained)); got[0] > 0 {
+			t.Errorf("a load within the capacity had %d fallbacks", got[0])
+		}
+		for range 30 {
+			b.append(b.streams[0], limit/10, AckMirrored)
+			time.Sleep(time.Second / 10)
+		}
+		if got := b.writer.Capacity().Sustained; got < 2*limit {
+			t.Errorf("for compressible rows the capacity is %.0f bytes per second", got)
+		}
+	})
+}

@@ -31,11 +31,20 @@ func (k *Key) Seal(s mirrortable.Segment, from int64, first segment.Seq, raw []b
 	return new(Sealer).Seal(k, s, from, first, raw)
 }
 
+// Effort is how hard a Sealer compresses.
+type Effort int
+
+// The efforts.
+const (
+	Fast    Effort = iota
+	Smaller        // takes about twice as long
+	Uncompressed
+)
+
 // Sealer makes one piece at a time, and reuses its memory.
 type Sealer struct {
-	// Smaller takes about twice as long, to compress better.
-	Smaller bool
-	plain   []byte
+	Effort Effort
+	plain  []byte
 }
 
 // Seal is as Key.Seal.
@@ -55,20 +64,28 @@ func (e *Sealer) Seal(k *Key, s mirrortable.Segment, from int64, first segment.S
 	slices.Sort(p.Streams)
 	p.Streams = slices.Compact(p.Streams)
 
-	e.plain = slices.Grow(e.plain, 1+s2.MaxEncodedLen(len(raw)))
-	// A Snappy block is also an S2 block, and about as small. The encoders for S2 itself are deprecated.
-	plain, encode := e.plain[:cap(e.plain)], s2.EncodeSnappy
-	if e.Smaller {
-		encode = s2.EncodeSnappyBetter
-	}
-	if n := len(encode(plain[1:], raw)); n < len(raw) {
-		plain[0], plain = codecS2, plain[:1+n]
-	} else {
-		plain = append(append(plain[:0], codecNone), raw...)
-	}
+	plain := e.compress(raw)
 	p.Data = append(make([]byte, 0, 1+len(plain)+k.aead.Overhead()), formatVersion)
 	p.Data = k.aead.Seal(p.Data, nil, plain, place(&p))
 	return p, nil
+}
+
+// compress returns a codec and the bytes, which are valid until the next call.
+func (e *Sealer) compress(raw []byte) []byte {
+	e.plain = slices.Grow(e.plain, 1+s2.MaxEncodedLen(len(raw)))
+	plain, n := e.plain[:cap(e.plain)], len(raw)
+	// A Snappy block is also an S2 block, and about as small. The encoders for S2 itself are deprecated.
+	switch e.Effort {
+	case Fast:
+		n = len(s2.EncodeSnappy(plain[1:], raw))
+	case Smaller:
+		n = len(s2.EncodeSnappyBetter(plain[1:], raw))
+	}
+	if n >= len(raw) {
+		return append(append(plain[:0], codecNone), raw...)
+	}
+	plain[0] = codecS2
+	return plain[:1+n]
 }
 
 func (k *Key) open(p *mirrortable.Piece) ([]byte, error) {

@@ -71,7 +71,7 @@ func (m *Mirror) spansOf(st *wal.State) (spans []mirrorSpan, size int64) {
 func (m *Sender) cutPieces(s *Mirror, spans []mirrorSpan, key *mirror.Key) ([]mirrortable.Piece, error) {
 	pieces := make([]mirrortable.Piece, len(spans))
 	var raw, stored int64
-	m.sealer.Smaller = m.budget.tight(&s.load)
+	m.sealer.Effort = m.budget.effort(&s.load)
 	for i, span := range spans {
 		n := span.to - span.from
 		m.raw = slices.Grow(m.raw[:0], int(n))[:n]

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/strandline/strandline/internal/mirror"
 )
 
 const (
@@ -59,6 +61,7 @@ type shardLoad struct {
 	// The fields below belong to the sender.
 	rate      float64   // compressed bytes of about the last second; zero unless the shard is in mirrorBudget.active
 	ratio     float64   // recent compressed bytes per byte
+	skipped   int       // commits of large pieces that did not seem worth compressing
 	smallAt   time.Time // when it last sent pieces, if those were small
 	notBefore time.Time // of its next commit
 	gaveWay   bool      // it has left the last commit to quiet shards
@@ -152,10 +155,21 @@ func (b *mirrorBudget) overloaded(l *shardLoad) bool {
 	return !l.measured.IsZero() && b.now.Sub(l.measured) < loadPeriod
 }
 
-// tight reports whether fewer bytes are worth a slower compression.
-func (b *mirrorBudget) tight(l *shardLoad) bool {
-	const incompressible = 0.95
-	return l.ratio < incompressible && (!l.measured.IsZero() || b.tokens < b.limit()/2)
+// effort returns the compression that a shard's next pieces are worth.
+func (b *mirrorBudget) effort(l *shardLoad) mirror.Effort {
+	const incompressible, retryEvery = 0.97, 8
+	onBucket := !l.measured.IsZero()
+	switch {
+	case l.ratio < incompressible && (onBucket || b.tokens < b.limit()/8):
+		return mirror.Smaller
+	case l.ratio < incompressible || onBucket || !l.smallAt.IsZero():
+		return mirror.Fast
+	}
+	l.skipped++
+	if l.skipped%retryEvery == 0 {
+		return mirror.Fast
+	}
+	return mirror.Uncompressed
 }
 
 // compressed updates the ratios. A small sample changes them little.
