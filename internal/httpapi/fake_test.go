@@ -363,3 +363,5 @@ func (stateless) HasStateTable() bool { return false }
 func (stateless) UpdateState(context.Context, ...catalog.StateChange) ([]catalog.StateRecord, error) {
 	return nil, catalog.ErrUnavailable
 }
+
+func (*writer) Capacity() localtier.Capacity { return localtier.Capacity{Speed: 1 << 30} }
