@@ -77,8 +77,8 @@ type Appended struct {
 // became of them. ErrKeyReused and ErrSequence: other rows stand under this number, or a gap would.
 //
 // Concurrent calls share requests, unless they have a Key or 32 KiB of rows. Each keeps its own
-// result, condition, context and error. Up to four calls are sent at once. A further one waits for
-// the request before it, but at most 5 ms.
+// result, condition, context and error. Up to four calls are sent at once. Further ones may wait for
+// the request before them, but at most 5 ms.
 func (c *Client) Append(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Appended, error) {
 	if o.Key != "" { // a key belongs to a whole request
 		return c.appendOnce(ctx, stream, rows, o)

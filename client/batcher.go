@@ -49,7 +49,8 @@ func (c *Client) NewBatcher(cfg BatcherConfig) (*Batcher, error) {
 	cfg.Posts = cmp.Or(cfg.Posts, DefaultBatchPosts)
 	cfg.Append.Sequence = 0
 	b := &Batcher{combiner: newCombiner(c, cfg)}
-	b.combiner.watchesForLoss, b.combiner.aloneUpTo = true, 1 // more would defeat a low Posts
+	b.combiner.watchesForLoss = true
+	b.combiner.aloneUpTo = int64(min(fewCalls, max(cfg.Posts/fewCalls, 1))) // these calls are outside Posts
 	return b, nil
 }
 

@@ -144,6 +144,19 @@ func TestFewCallsDoNotWaitForEachOther(t *testing.T) {
 	})
 }
 
+func TestSomeCallersKeepSeveralRequestsInFlight(t *testing.T) {
+	inVirtualTime(t, 1, func(t *testing.T, d *fakeDeployment) {
+		c := d.hosts.client(t, Config{Encoding: Identity})
+		c.producers.learnShards(1, 1)
+		wait := d.start(c, d.callsTo(200, 200))
+		if got := len(d.requests()); got <= fewCalls+1 {
+			t.Errorf("only %d requests are in flight", got)
+		}
+		d.wantRows(wait())
+		d.wantRequests(16)
+	})
+}
+
 func TestCombinedAppendsKeepTheirOptions(t *testing.T) {
 	type tenant struct{}
 	inVirtualTime(t, 1, func(t *testing.T, d *fakeDeployment) {

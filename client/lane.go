@@ -197,7 +197,14 @@ func (b *combiner) isDue(l *lane) bool {
 		return false
 	}
 	full := l.bytes >= min(gatherBytes, b.limits.Bytes) || len(l.queue) >= min(multiStreams, b.limits.Rows)
-	return !l.gathering || full && l.knowsShards()
+	return !l.gathering || l.knowsShards() && (full || int64(len(l.queue)) >= b.enoughCalls())
+}
+
+// enoughCalls returns how many queued calls need not wait for more. Few callers are limited by
+// latency, and so keep several requests in flight. Many are limited by the cost of a request.
+func (b *combiner) enoughCalls() int64 {
+	calls, scale := b.calls.Load(), 2*b.aloneUpTo
+	return calls * calls / (scale * scale)
 }
 
 // reroute moves a queue to other lanes if the client has learnt more since its calls entered.
