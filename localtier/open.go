@@ -155,8 +155,9 @@ func newLimits(o Options) *limits {
 		l.uploads.queuedFrom = smallSlot // appends wait for the compression of these
 	}
 	l.latency = o.latency
-	// A round keeps up with the requests of about two processors.
-	l.rounds = cmp.Or(c.WAL.Rounds, wal.NewRounds(runtime.GOMAXPROCS(0)/2))
+	// A round keeps up with the requests of about two processors. A few shards lose more by waiting
+	// for each other than they save, so up to four never do.
+	l.rounds = cmp.Or(c.WAL.Rounds, wal.NewRounds(max(4, runtime.GOMAXPROCS(0)/2)))
 	l.windows = producers.NewShared(c.ProducerWindow, 2*c.Hydrating)
 	l.indexes = newIndexBudget(c.IndexBytes, o.Topology.Shards)
 	l.topics, l.retries = partitions.NewTopics(o.witness), semaphore.NewWeighted(retryBytes)

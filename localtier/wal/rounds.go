@@ -15,8 +15,8 @@ const (
 	// roundPatience keeps a sync that hangs from stopping the logs outside its round.
 	roundPatience = 20 * time.Millisecond
 
-	// Each laneLatency of the disk's latency allows more rounds at once, so that a log seldom waits longer.
-	laneLatency = 500 * time.Microsecond
+	// Above slowDisk, the rounds at once grow with the disk's latency, so that a log does not wait longer for one.
+	slowDisk = 2 * time.Millisecond
 	// fileTime is about what each file adds to a round. It is work, which more rounds would not shorten.
 	fileTime = 30 * time.Microsecond
 	// maxLanes bounds the queues that a writer takes from the kernel.
@@ -133,7 +133,8 @@ func (rs *Rounds) pass(ln *lane, latency time.Duration) {
 
 // takeLane returns nil if enough rounds are running. The caller holds mu.
 func (rs *Rounds) takeLane() *lane {
-	if rs.running >= min(rs.lanes*int(1+rs.latency/laneLatency), maxLanes) {
+	limit := int(time.Duration(rs.lanes) * max(rs.latency, slowDisk) / slowDisk)
+	if rs.running >= min(limit, maxLanes) {
 		return nil
 	}
 	rs.running++

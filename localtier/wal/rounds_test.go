@@ -135,7 +135,7 @@ func TestASlowDiskRunsRoundsInParallel(t *testing.T) {
 		logs := openHeldLogs(t, 2)
 		for range syncs {
 			logs[0].queue(t)
-			time.Sleep(time.Millisecond)
+			time.Sleep(5 * time.Millisecond)
 			logs[0].release()
 		}
 		logs[0].queue(t)
