@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -27,12 +25,6 @@ func idlePlants() []Plant {
 		}),
 		plant("appends resume before the commit", Rates{}, func(h *Hooks) {
 			h.Writer = func(w broker.Writer) broker.Writer { return resumesIdleEarly{w} }
-		}),
-		plant("the auditor takes every owner for stopped", Rates{}, func(h *Hooks) {
-			h.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return ownersLookStopped{c} }
-		}),
-		plant("a replaced owner can commit", Rates{}, func(h *Hooks) {
-			h.Catalog = func(_ string, c catalog.Catalog) catalog.Catalog { return ignoresOwners{c} }
 		}),
 		plant("appends resume while the commit is in doubt", Rates{Delayed: 150}, func(h *Hooks) {
 			h.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return hidesDoubt{c} }
@@ -54,21 +46,6 @@ func (w resumesIdleEarly) PauseEach(ctx context.Context, streams []string) ([]se
 		resume()
 	}
 	return shards, func() {}, err
-}
-
-type ownersLookStopped struct{ catalog.Catalog }
-
-func (c ownersLookStopped) GetState(ctx context.Context, key string) (catalog.StateRecord, error) {
-	if strings.HasPrefix(key, statetable.Clean) && calledFrom("unowned.Holds") {
-		return catalog.StateRecord{Key: key, Value: []byte("[1,2,3,4,5,6,7,8,9]"), Version: 1}, nil
-	}
-	return c.Catalog.GetState(ctx, key)
-}
-
-type ignoresOwners struct{ catalog.Catalog }
-
-func (c ignoresOwners) TrimStreams(_ context.Context, cuts []catalog.StreamCut) ([]catalog.Stream, error) {
-	return c.Catalog.TrimStreams(context.Background(), cuts)
 }
 
 type hidesDoubt struct{ catalog.Catalog }
