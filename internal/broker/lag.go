@@ -22,7 +22,7 @@ func (b *Broker) CursorLags(ctx context.Context, q streamops.CursorQuery) (_ []s
 		q.Tails = b.current.Load().readTails
 	}
 	if !q.CatalogOnly && q.CountPrefix == nil {
-		q.CountPrefix = b.As(Caller{}).countPrefix
+		q.CountPrefix = b.As(Caller{Forwarding: ForwardDeclined}).countPrefix // it has no token for other writers
 	}
 	if q.Measurement == nil {
 		if q.Measurement, err = b.NewMeasurement(ctx, q.Effort()); err != nil {

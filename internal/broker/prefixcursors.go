@@ -111,7 +111,7 @@ const countTime = 5 * time.Second
 func (s *Session) countPrefix(ctx context.Context, prefix string, chain segment.Chain, from streamops.ShardPosition) (rows int64, first segment.Seq, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, countTime)
 	defer cancel()
-	_, err := s.newPrefixTail(tailOptions{prefix: prefix, skipExpired: true}, nil, chain, from, eachRow(func(row *Row) bool {
+	_, err := s.newPrefixTail(tailOptions{prefix: prefix, skipExpired: true, onlyCounts: true}, nil, chain, from, eachRow(func(row *Row) bool {
 		rows, first = rows+1, cmp.Or(first, row.Seq)
 		return true
 	})).run(ctx)

@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
@@ -27,6 +28,8 @@ type tailOptions struct {
 	waits  bool // wait for new rows, instead of ending
 	// skipExpired passes the rows that a shard's retention has taken, and skipLost those that an operator accepted as lost.
 	skipExpired, skipLost bool
+	// onlyCounts saves the comparisons of the catalog with the bucket, so that measuring an idle cursor costs no request.
+	onlyCounts bool
 }
 
 // tailOutput receives the rows of a prefixTail. An error ends the read.
@@ -156,6 +159,9 @@ func (t *prefixTail) resolve(ctx context.Context) (catalog.ChainRow, error) {
 	if err := t.out.passed(ctx, t.at); err != nil {
 		return catalog.ChainRow{}, err
 	}
+	if !t.onlyCounts {
+		ctx = witness.Reading(ctx, t.chain)
+	}
 	at, row, err := t.streams.Resolve(ctx, t.chain, t.at)
 	if err != nil {
 		return row, err
@@ -231,8 +237,10 @@ func (t *prefixTail) readWithoutOwner(ctx context.Context, mirrored *mirrorWatch
 	if t.waits {
 		mirrored.tail(ctx, t.chain)
 	}
-	if complete, err := t.scan(ctx, 0); !complete {
-		return tailRunning, err
+	if !t.onlyCounts || t.mayHaveMirrored(ctx, t.chain) {
+		if complete, err := t.scan(ctx, 0); !complete {
+			return tailRunning, err
+		}
 	}
 	if err := t.out.passed(ctx, t.at); err != nil {
 		return tailFailed, err

@@ -10,14 +10,15 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
 
-// ownerWait is how long one read at an owner waits for rows. The position is also resolved that often,
-// which limits how far a rebuild can move it back.
+// ownerWait is how long one read at an owner waits for rows. A position among unpublished rows is also
+// resolved that often, which limits how far a rebuild can move it back.
 const ownerWait = 5 * time.Second
 
 var (
@@ -54,7 +55,7 @@ func (t *prefixTail) readAtOwner(ctx context.Context, row *catalog.ChainRow, mir
 			return err
 		}
 		mirrored.close()
-		if time.Since(t.resolved) >= ownerWait {
+		if unpublished := t.at.Term != 0; unpublished && time.Since(t.resolved) >= ownerWait {
 			if *row, err = t.resolve(ctx); err != nil {
 				return err
 			}
@@ -217,7 +218,7 @@ func (t *prefixTail) rowsOf(up Upstream) iter.Seq2[coldload.ShardRow, error] {
 
 // seekEnd returns the position after every row that is acknowledged now.
 func (t *prefixTail) seekEnd(ctx context.Context) (streamops.ShardPosition, error) {
-	_, row, err := t.streams.Resolve(ctx, t.chain, t.at)
+	_, row, err := t.streams.Resolve(witness.Reading(ctx, t.chain), t.chain, t.at)
 	published := streamops.PublishedPosition(max(row.NextSeq, 1))
 	if err != nil || row.Closed {
 		return published, err

@@ -10,12 +10,15 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	sdk "github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/catalog/formatlevel"
+	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -24,7 +27,8 @@ import (
 // prefixSite is a site in virtual time, whose client uses the cursor "engine" on "wf/".
 type prefixSite struct {
 	*site
-	client *sdk.Client
+	client     *sdk.Client
+	operations atomic.Int64 // of the server, on the catalog
 
 	mu      sync.Mutex
 	handled []string       // payloads
@@ -35,12 +39,17 @@ func withPrefixSite(t *testing.T, shards uint32, test func(*testing.T, *prefixSi
 	synctest.Test(t, func(t *testing.T) {
 		s := &prefixSite{site: newStorage(t, shards), counts: map[string]int{}}
 		s.must(formatlevel.Initialize(t.Context(), s.cat))
-		streams := streamops.New(s.cat, s.classes, s.reader)
+		counted := verbs.Around(s.cat, func(ctx context.Context, _ verbs.Verb, do func(context.Context) error) error {
+			s.operations.Add(1)
+			return do(ctx)
+		})
+		reader, err := coldload.New(counted, s.classes, coldload.Config{})
+		s.must(err)
+		streams := streamops.New(counted, s.classes, reader)
 		s.open(false)
 		s.served = serverOf(setup{
-			Writer: s.writer, Reader: s.reader, Catalog: s.cat, Classes: s.classes, Trimmer: streams.Trimmer(), Streams: streams, Epoch: 1, Shards: shards, Stopping: s.stop,
+			Writer: s.writer, Reader: reader, Catalog: counted, Classes: s.classes, Trimmer: streams.Trimmer(), Streams: streams, Epoch: 1, Shards: shards, Stopping: s.stop,
 		})
-		var err error
 		s.client, err = sdk.New(sdk.Config{URL: "http://site", HTTP: &http.Client{Transport: InProcess{Handler: s.served.handler()}}})
 		s.must(err)
 		defer func() { close(s.stop); s.must(s.writer.Close(t.Context())) }()
@@ -268,6 +277,34 @@ func TestListResetAndRemoveAPrefixCursor(t *testing.T) {
 			t.Errorf("got %v, want ErrNoConsumer", err)
 		}
 	})
+}
+
+func TestAPullsWorkDoesNotGrowWithTheStreams(t *testing.T) {
+	operations := map[int]int64{}
+	for _, streams := range []int{10, 25_000} {
+		withPrefixSite(t, 1, func(t *testing.T, s *prefixSite) {
+			appends := make([]localtier.StreamAppend, streams)
+			for i := range appends {
+				appends[i] = localtier.StreamAppend{Stream: fmt.Sprint("wf/", i), Rows: []segment.Row{{Payload: []byte("old")}}}
+			}
+			s.writer.AppendMany(t.Context(), appends)
+			s.flush()
+			if _, err := s.cat.Stream(t.Context(), appends[streams-1].Stream); err != nil {
+				t.Fatal(err)
+			}
+			s.must(s.client.ResetPrefixCursor(t.Context(), "wf/", "engine", "end"))
+			s.append("other", "foreign")
+			s.append("wf/1", "published")
+			s.takeover(true) // so that the row is only in the bucket
+			s.operations.Store(0)
+			s.catchUp(sdk.PrefixConsumeOptions{Limit: 1}, "published")
+			operations[streams] = s.operations.Load()
+		})
+	}
+	// Listing the streams would take over ten operations. The scan races the last pull for a few.
+	if operations[25_000] > operations[10]+6 {
+		t.Errorf("catalog operations by the number of streams: %v", operations)
+	}
 }
 
 func TestFollowAPrefixAcrossAReshard(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/catalog/formatlevel"
+	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -107,4 +108,23 @@ func FuzzParseReceipt(f *testing.F) {
 			t.Errorf("accepted %+v", r)
 		}
 	})
+}
+
+func TestCreatingACursorUploadsNothing(t *testing.T) {
+	w := newWorld(t)
+	w.write("a")
+	w.ok(formatlevel.Initialize(w.ctx, w.Catalog))
+	m := New(journal.New(w.Catalog, w.Classes).Catalog(), w.Classes, nil)
+	wantEntries := func(want bool) {
+		t.Helper()
+		if got, err := journal.HasEntries(w.ctx, w.Catalog); got != want || err != nil {
+			t.Errorf("the journal has entries: %t, %v", got, err)
+		}
+	}
+	_, err := m.OpenCursor(w.ctx, CursorID{"a", "c"}, notFound)
+	w.ok(err)
+	w.ok(m.CreatePrefixCursor(w.ctx, PrefixCursorID{"a", "c"}))
+	wantEntries(false)
+	w.ok(m.ResetPrefixCursor(w.ctx, PrefixCursorID{"a", "c"}, nil))
+	wantEntries(true)
 }

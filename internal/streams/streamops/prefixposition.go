@@ -10,7 +10,6 @@ import (
 	"math"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -46,8 +45,8 @@ func (p ShardPosition) Token(epoch segment.Epoch) *segment.Token {
 }
 
 // Resolve moves a position back if a takeover has lost its last rows. It also returns the chain's row.
+// A caller that delivers rows passes a context from witness.Reading.
 func (m *Manager) Resolve(ctx context.Context, chain segment.Chain, p ShardPosition) (ShardPosition, catalog.ChainRow, error) {
-	ctx = witness.Reading(ctx, chain)
 	row, err := m.cat.Chain(ctx, chain) // first, so that the terms cover every uploaded row
 	if err != nil {
 		return p, row, fmt.Errorf("read chain %s: %w", chain, err)
