@@ -59,8 +59,11 @@ func (c *Client) ConsumePrefix(ctx context.Context, prefix string, o PrefixConsu
 		} else {
 			failing, pause = time.Time{}, backoff{}
 		}
-		if err != nil || !more {
+		if err != nil {
 			return err
+		}
+		if !more {
+			return nil
 		}
 		left -= handled
 	}
@@ -141,10 +144,12 @@ func (m *prefixMember) readPull(q *call, a *answer) ([]Row, batchEnd, error) {
 	switch {
 	case errors.Is(err, ErrCut), errors.Is(err, ErrUnavailable):
 		return nil, batchEnd{}, interruptedPull{err}
-	case errors.Is(err, errEnd), err == nil && in.batchEnd.More == nil:
+	case errors.Is(err, errEnd):
 		return nil, batchEnd{}, interruptedPull{fmt.Errorf("%w: %s: the last line is missing", ErrCut, a.server)}
 	case err != nil:
 		return nil, batchEnd{}, err
+	case in.batchEnd.More == nil:
+		return nil, batchEnd{}, fmt.Errorf("%w: %s: the last line lacks the field more", ErrAnswer, a.server)
 	}
 	end := in.batchEnd
 	_, _ = in.next() // the end marker, which the batch does not depend on

@@ -27,7 +27,8 @@ func (c *Client) followPrefix(ctx context.Context, q call, o *ReadOptions, yield
 			return err
 		}
 		r.moved = false
-		if err = r.deliverBatches(a); r.over || err == nil && !r.follow {
+		err = r.deliverBatches(a)
+		if complete := err == nil; r.over || complete && !r.follow {
 			return nil
 		}
 		if ctx.Err() != nil {

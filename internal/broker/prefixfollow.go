@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -48,14 +49,19 @@ func (s *Session) FollowPrefix(ctx context.Context, q PrefixFollow, send func(ro
 		return err
 	}
 	defer func() { s.stoppedAtOpen.Store(f.StoppedAtTransaction()) }()
-	for {
-		if finished, err := f.readEpoch(ctx); err != nil || !finished {
+	for more := true; more; {
+		finished, err := f.readEpoch(ctx)
+		if err != nil {
 			return err
 		}
-		if more, err := f.nextEpoch(ctx); err != nil || !more {
+		if !finished {
+			return nil
+		}
+		if more, err = f.nextEpoch(ctx); err != nil {
 			return err
 		}
 	}
+	return nil
 }
 
 // prefixFollower is one call of FollowPrefix.
@@ -140,8 +146,8 @@ func (f *prefixFollower) beforeLastRows(ctx context.Context, n int) (*streamops.
 		return nil, fmt.Errorf("%w: a prefix's tail is limited to %d rows; use since instead", ErrInvalid, maxPrefixTail)
 	}
 	at, err := f.prefixEnds(ctx, f.options.prefix)
-	if err != nil || n == 0 {
-		return at, err
+	if err != nil {
+		return nil, err
 	}
 	last := make([][]rowMark, len(at.Shards))
 	for i, end := range at.Shards {
@@ -179,7 +185,7 @@ func (f *prefixFollower) lastRows(ctx context.Context, chain segment.Chain, end 
 			}
 			return row.Seq < before
 		}))
-		if _, err := t.run(ctx); err != nil && !IsAny(err, errLimit) {
+		if _, err := t.run(ctx); err != nil && !errors.Is(err, errLimit) {
 			return nil, err
 		}
 		rows, before = append(found, rows...), from

@@ -117,7 +117,9 @@ func (t *prefixTail) run(ctx context.Context) (tailEnd, error) {
 			err = t.awaitTransaction(ctx)
 		case IsAny(err, errReread, catalog.ErrForked):
 			err = wakeup.Sleep(ctx, holdPoll)
-		case end != tailRunning && err == nil:
+		case err != nil:
+			return tailFailed, err
+		case end != tailRunning:
 			return end, nil
 		}
 		if err != nil {
@@ -136,8 +138,11 @@ func (t *prefixTail) round(ctx context.Context, mirrored *mirrorWatch, began tim
 		return tailRunning, t.passWatermark(ctx, &row)
 	}
 	if t.at.Next < row.NextSeq && (row.Closed || !t.onDisk(ctx)) {
-		if err := t.scanPublished(ctx, row.NextSeq-1); err != nil || t.at.Next < row.NextSeq {
-			return tailRunning, err
+		if err := t.scanPublished(ctx, row.NextSeq-1); err != nil {
+			return tailFailed, err
+		}
+		if t.at.Next < row.NextSeq { // the scan has stopped early
+			return tailRunning, nil
 		}
 	}
 	if row.Closed {

@@ -51,8 +51,11 @@ func (t *prefixTail) readAtOwner(ctx context.Context, row *catalog.ChainRow, mir
 		} else {
 			err = t.readRemote(ctx, row, wait)
 		}
-		if err != nil || !t.waits {
+		if err != nil {
 			return err
+		}
+		if !t.waits {
+			return nil
 		}
 		mirrored.close()
 		if unpublished := t.at.Term != 0; unpublished && time.Since(t.resolved) >= ownerWait {
@@ -219,9 +222,12 @@ func (t *prefixTail) rowsOf(up Upstream) iter.Seq2[coldload.ShardRow, error] {
 // seekEnd returns the position after every row that is acknowledged now.
 func (t *prefixTail) seekEnd(ctx context.Context) (streamops.ShardPosition, error) {
 	_, row, err := t.streams.Resolve(witness.Reading(ctx, t.chain), t.chain, t.at)
+	if err != nil {
+		return t.at, err
+	}
 	published := streamops.PublishedPosition(max(row.NextSeq, 1))
-	if err != nil || row.Closed {
-		return published, err
+	if row.Closed {
+		return published, nil
 	}
 	if term, next := t.endAtOwner(ctx); term != 0 && term >= row.Term {
 		return published.In(term, max(next, published.Next)), nil
