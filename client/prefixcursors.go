@@ -161,12 +161,11 @@ func (m *prefixMember) keepLease(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var beating sync.WaitGroup
 	beating.Go(func() {
-		for began := time.Now(); wakeup.Wait(ctx, heartbeatEvery-time.Since(began)) == nil && ctx.Err() == nil; {
-			began = time.Now()
+		wakeup.Poll{Every: heartbeatEvery, FixedRate: true}.Repeat(ctx, func() {
 			beat, end := context.WithTimeout(ctx, 2*heartbeatEvery)
+			defer end()
 			_, _ = m.do(beat, m.call("renew the lease of", "heartbeat")) // the acknowledgement reports a lost lease
-			end()
-		}
+		})
 	})
 	return func() { cancel(); beating.Wait() }
 }

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
 )
@@ -84,10 +84,11 @@ func (p *prefixPull) run(ctx context.Context) error {
 		return err
 	}
 	for {
-		done, err := p.poll(ctx)
-		if errors.Is(err, catalog.ErrConflict) { // another member has changed the cursor
-			continue
-		}
+		var done bool
+		err := statetable.Retry(ctx, func() (err error) { // other members change the cursor too
+			done, err = p.poll(ctx)
+			return err
+		})
 		if err != nil {
 			return err
 		}

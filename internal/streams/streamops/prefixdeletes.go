@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/catalog/dbsession"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/catalog/streambatch"
 	"github.com/strandline/strandline/internal/recovery/journal"
@@ -53,14 +54,16 @@ func (c markingCatalog) DeleteStream(ctx context.Context, name string) (s catalo
 	return s, err
 }
 
-// deleting marks the prefix cursors that cuts overtake, and then calls commit, which applies the cuts.
-// One journal entry has both.
-func (m *Manager) deleting(ctx context.Context, cuts []catalog.StreamCut, commit func(context.Context) error) error {
-	return journal.Batch(ctx, func(ctx context.Context) error {
-		if err := statetable.Retry(ctx, func() error { return m.markOvertaken(ctx, cuts) }); err != nil {
-			return err
-		}
-		return commit(ctx)
+// deleting marks the prefix cursors that cuts overtake, and then calls applyCuts. One journal entry has
+// both, and one database session, so that a failover cannot lose the marks and keep the cuts.
+func (m *Manager) deleting(ctx context.Context, cuts []catalog.StreamCut, applyCuts func(context.Context) error) error {
+	return dbsession.Run(ctx, m.cat, func(ctx context.Context) error {
+		return journal.Batch(ctx, func(ctx context.Context) error {
+			if err := statetable.Retry(ctx, func() error { return m.markOvertaken(ctx, cuts) }); err != nil {
+				return err
+			}
+			return applyCuts(ctx)
+		})
 	})
 }
 
