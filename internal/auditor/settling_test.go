@@ -19,6 +19,8 @@ type listedChains struct {
 	rows []catalog.ChainRow
 }
 
+func (listedChains) Monitor() catalog.Monitor { return nil }
+
 func (c listedChains) Chains(context.Context) ([]catalog.ChainRow, error) { return c.rows, nil }
 
 type blockedSettler struct {

@@ -89,7 +89,7 @@ func TestWithoutAReader(t *testing.T) {
 		Catalog: memory.New(memory.Options{}), Epoch: 1, Shards: 1, Status: emptyStatus,
 		Explain: func(context.Context, broker.Question) (*check.Explanation, error) { return &check.Explanation{}, nil }, Metrics: http.NotFoundHandler(),
 	})
-	served := map[string]bool{"/v1/status": true, "/v1/explain": true, "/healthz": true, "/readyz": true, "/metrics": true, "/v1/openapi.json": true, "/v1/openapi.yaml": true}
+	served := map[string]bool{"/v1/status": true, "/v1/explain": true, "/v1/limited": true, "/healthz": true, "/readyz": true, "/metrics": true, "/v1/openapi.json": true, "/v1/openapi.yaml": true}
 	for _, inventory := range []string{"/v1/events", "/v1/storage", "/v1/usage", "/v1/activity", "/v1/objects"} {
 		served[inventory] = true
 	}

@@ -49,7 +49,7 @@ var steady = []Kind{
 	"marker pack-merge", "marker tail-fill", "marker gc", "marker trim-check", "marker orphan", "marker reclaim",
 	"marker purge", "marker bucket-sweep", "state auditors/",
 	"state cleaned/", "state cursors/", "state deleted/", "state drain/", "state workers/", "state forgotten/", "state generation",
-	"state journal/", "state kafka/", "state kept/", "state local/", "state members/", "state purge/", "state rebuild/",
+	"state journal/", "state idle/", "state kafka/", "state kept/", "state local/", "state members/", "state purge/", "state rebuild/",
 	"state retention/", "state session", "state stalls/", "state stranded/", "state witness", "state writers/",
 	"state txn/cut/", "state txn/ids/", "state txn/lost/", "state txn/owners/", "state txn/pending/", "state txn/series/",
 }
