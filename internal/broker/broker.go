@@ -133,6 +133,10 @@ const maxReads = 128
 // New returns the broker of a node. Call Serve or Refresh before it serves rows.
 func New(n *node.Node, role Role, o Options) (*Broker, error) {
 	parts := Parts{Inspector: nodeInspector{n, &health.AlarmLog{}, &health.TopicSummary{}}, Catalog: n.Catalog, Events: n.Catalog, Classes: n.Reads}
+	if isSnapshot := !n.AsOf.IsZero(); isSnapshot {
+		// Its catalog learns of no delete, so cached rows would outlast their purge.
+		o.Reads.CacheBytes = 0
+	}
 	if role != RoleAuditor {
 		reader, err := coldload.New(n.Catalog, n.Reads, o.Reads)
 		if err != nil {
