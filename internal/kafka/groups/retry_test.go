@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
 )
 
 // retriedRequest is a request whose retry finds nothing left to change.
@@ -94,7 +95,7 @@ func (r retriedRequest) test(t *testing.T, moves bool) {
 		x.Must(w.commit(outsider, "t", 5))
 		x.Must(w.topics.For(w.caller).AlterTopic(ctx, "t", map[string]*string{"retention.ms": new("3600000")}, false))
 		x.Must(w.broker.Parts().Streams.ChangeRule(ctx, streamops.RuleChange{Prefix: "s", Age: time.Hour}))
-		sitetest.Must(w.broker.Parts().Streams.OpenCursor(ctx, testCursor, nil))(t)
+		sitetest.Must(w.broker.Parts().Streams.ResetCursor(ctx, testCursor, segment.Pos{}))(t)
 
 		failing.Store(true)
 		for range 2 {

@@ -71,7 +71,8 @@ func TestShardsShareTheCostOfDeletingSlots(t *testing.T) {
 func TestProcessChecksEachChainOnce(t *testing.T) {
 	const shards = 8
 	deployment(t, shards, func(t *testing.T, s *site) {
-		n := &node.Node{Catalog: s.cat, Classes: s.classes, Witness: witness.NewGuard(s.cat, s.classes, slog.New(slog.DiscardHandler))}
+		guard := witness.NewGuard(s.cat, s.classes, slog.New(slog.DiscardHandler))
+		n := &node.Node{Catalog: guard.Share(s.cat), Classes: s.classes, Witness: guard}
 		got := s.requests(func() {
 			o := s.machine()
 			o.Catalog = n.WriterOptions(o.Topology).Catalog
