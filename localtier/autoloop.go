@@ -163,6 +163,7 @@ func (a *assigner) round(ctx context.Context) error {
 	view, err := a.renewTrust(ctx)
 	a.notePace(began, err)
 	if err != nil {
+		a.planner.NoteCatalogFailure(time.Now())
 		return err
 	}
 	if !hadSlack && a.self.Slack > 0 {

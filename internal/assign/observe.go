@@ -44,6 +44,7 @@ type Planner struct {
 	layoutSince time.Duration
 
 	bucketFailed bool // since the last view
+	catalogLost  bool // likewise, and for longer than outageAfter
 
 	slack, bucketSlack time.Duration // see NoteDelays
 	catalogDelayed     bool          // likewise
@@ -66,6 +67,12 @@ type lease struct {
 	deadline time.Duration
 }
 
+// NoteCatalogFailure records that a heartbeat or a view has failed at now. Slack allows for slow rounds, not
+// for failed ones, because the catalog may have refused the heartbeats of the others too.
+func (p *Planner) NoteCatalogFailure(now time.Time) {
+	p.catalogLost = now.Sub(p.observed) > outageAfter
+}
+
 // Observe takes in a view read at now. Call it only while the catalog accepts heartbeats and
 // the bucket is not known to be unreachable. It reports whether an outage has just ended.
 func (p *Planner) Observe(v *View, now time.Time) (outage bool) {
@@ -74,7 +81,7 @@ func (p *Planner) Observe(v *View, now time.Time) (outage bool) {
 	switch {
 	case p.observed.IsZero():
 		p.leases, p.histories = map[segment.Shard]lease{}, map[string]history{}
-	case gap > outageAfter+p.slack:
+	case gap > outageAfter+p.slack, p.catalogLost:
 		outage, earliest = true, p.clock+reconnectWait
 		p.layoutSince = p.clock // an exchange would prolong the recovery
 	default:
@@ -83,7 +90,7 @@ func (p *Planner) Observe(v *View, now time.Time) (outage bool) {
 	p.observed = now
 	p.noteFailures(v)
 	p.observePeers(v, earliest, gap > watchGap+p.slack)
-	p.bucketFailed = false
+	p.bucketFailed, p.catalogLost = false, false
 	p.noteHealth()
 	p.noteLayout(v)
 	for i := range v.Shards {

@@ -93,6 +93,24 @@ func TestSlackExtendsTheWaitForAHeartbeat(t *testing.T) {
 	}
 }
 
+func TestSlackDoesNotHideACatalogOutage(t *testing.T) {
+	const slack, gap = 7 * time.Second, 9 * time.Second
+	for failedAfter, want := range map[time.Duration]bool{outageAfter: false, gap - time.Second: true} {
+		var p Planner
+		v, began := viewOf(Member{ID: "a"}), time.Now()
+		p.NoteDelays(slack, latency.Delays{})
+		p.Observe(v, began)
+		p.Observe(v, began.Add(gap))
+		p.NoteCatalogFailure(began.Add(gap + failedAfter))
+		if outage := p.Observe(v, began.Add(2*gap)); outage != want || p.dead("a") == want {
+			t.Errorf("with a failure %v after the last view: outage %t, dead %t", failedAfter, outage, p.dead("a"))
+		}
+		if p.Observe(v, began.Add(2*gap+time.Second)) {
+			t.Error("the next view ended another outage")
+		}
+	}
+}
+
 func TestWhoIsLagging(t *testing.T) {
 	member := func(catalogMillis, bucketMillis int) Member {
 		return Member{Stable: true, Latency: latency.Report{Catalog: time.Duration(catalogMillis) * time.Millisecond}, BucketRead: time.Duration(bucketMillis) * time.Millisecond}
