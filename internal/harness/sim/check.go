@@ -47,6 +47,8 @@ type checker struct {
 	lives map[string][]segment.Pos // by stream: the position after its last row, each time it was forgotten
 	ends  map[string]segment.Pos   // likewise, for the streams in the catalog
 
+	deletes map[string][]streamDelete // by stream, from the operator's first request to delete it
+
 	closing map[segment.Epoch]time.Time // when a reshard first marked the epoch closing
 
 	consumers  map[segment.Chain]consumerPromise
@@ -76,7 +78,7 @@ func newChecker(s *Sim) *checker {
 		sim: s, model: s.model, objects: map[string]*content{}, named: map[string]bool{}, died: map[string]time.Time{},
 		rows: map[segment.Chain]catalog.ChainRow{}, live: map[string]segment.Pos{}, trims: map[string]segment.Pos{},
 		asked: map[segment.Chain]segment.Seq{}, removed: map[segment.Chain]bool{}, owners: map[termOf]string{}, doomed: map[string]bool{}, burnedIn: map[string]int{}, lost: map[string]*content{}, promised: newPromises(),
-		carriedClaims: map[string][]assign.Claim{}, backups: newBackupModel(),
+		carriedClaims: map[string][]assign.Claim{}, backups: newBackupModel(), deletes: map[string][]streamDelete{},
 	}
 }
 
@@ -116,6 +118,7 @@ func (k *checker) after(c *call) {
 		k.resharded(v, c)
 		k.forgot(v, c)
 		k.trimmed(v, c)
+		k.noteDeletes(v)
 		k.burned(v, c)
 		k.noteCut(v, c)
 		k.consumersKept(v)

@@ -45,7 +45,7 @@
 //	slow.go          a slow catalog or bucket, and the progress that clients must make
 //	client.go        what is appended, acknowledged, consumed
 //	audit.go         auditors; reader.go readers and I7; operator.go the operator
-//	follower.go      clients that follow a stream over HTTP, with pauses
+//	follower.go      clients that follow a stream over HTTP, with pauses; checkfollowdelete.go the deletes that end them
 //	brokers.go       writers that serve HTTP; network.go their requests as steps;
 //	                 callers.go their clients; checkcallers.go the rules for those
 //	deletes.go       their clients that delete a stream during conditional appends

@@ -33,6 +33,7 @@ type following struct {
 	next   segment.Pos // behind the last row that it was given; zero: none yet
 	token  string      // of that row
 	from   string      // or where it was told to go on
+	began  time.Time   // its latest request
 }
 
 // line is one of an answer: a row, or why it goes on no more.
@@ -111,6 +112,7 @@ func (s *Sim) follower(name string) *following {
 // followed is one request: so many rows at most, for so long at most.
 func (p *process) followed(h http.Handler, f *following, limit int, d time.Duration) {
 	p.beginRead()
+	f.began = time.Now()
 	ctx, cancel := context.WithTimeout(p.ctx, d)
 	defer cancel()
 	q := url.Values{"follow": {"true"}, "limit": {strconv.Itoa(limit)}}
@@ -182,7 +184,7 @@ func (k *checker) followed(p *process, f *following, lines []line, end said) {
 		switch end.Code {
 		case "fine", "catalog-unavailable", "store-unavailable", "timeout", "cancelled":
 		case "trimmed", "deleted":
-			if !over {
+			if !over && !k.toldOfDelete(f, end) {
 				k.violated("I7", "%s followed %q to %s, of which nothing was given up that it had yet to be given: %s", p.name, f.stream, f.next, end.Detail)
 			}
 			f.next, f.token, f.from = segment.Pos{}, "", "" // it begins anew at the first that is left

@@ -69,6 +69,9 @@ func (k *checker) beginCut(stream string, below segment.Pos) (succeeded func()) 
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
 	k.prefix.cuts++
+	if below == (segment.Pos{}) {
+		k.deleteRequested(stream)
+	}
 	era := k.era()
 	var covered []*record
 	for _, r := range k.model.records {
