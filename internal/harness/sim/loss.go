@@ -243,18 +243,38 @@ func (s *Sim) acceptLosses() error {
 		if err := p.acceptLoss(p.ctx, key); err != nil {
 			return err
 		}
-		if err := p.acceptReplacement(key); err != nil {
+	}
+	for _, key := range s.lateUploadsOverLosses() {
+		if err := p.acceptVoid(key); err != nil {
 			return err
 		}
 	}
 	return p.acceptMirrorLoss()
 }
 
-// acceptReplacement runs accept-loss on a delayed upload that a rebuild found at a lost slot's key and kept.
-func (p *process) acceptReplacement(key string) error {
-	if !p.sim.isReplaced(key) {
-		return nil
+// lateUploadsOverLosses returns the stored objects that a rebuild may have kept because of a loss. Such an
+// object has the key of a lost slot, or has rows whose compacted object was lost.
+func (s *Sim) lateUploadsOverLosses() []string {
+	s.applying.Lock()
+	defer s.applying.Unlock()
+	k := s.check
+	return slices.DeleteFunc(sortedKeys(k.objects), func(key string) bool {
+		overLoss := k.stillLost(key) || k.lost[key] == nil && k.hasLostRows(k.objects[key])
+		return !overLoss || !s.stands(key)
+	})
+}
+
+func (k *checker) hasLostRows(o *content) bool {
+	for stream, t := range o.streams {
+		if slices.ContainsFunc(t.at, func(at segment.Pos) bool { return k.isLost(stream, at) }) {
+			return true
+		}
 	}
+	return false
+}
+
+// acceptVoid runs accept-loss on an object, if it is a slot that a rebuild has kept as void.
+func (p *process) acceptVoid(key string) error {
 	_, err := check.ProveVoid(p.ctx, p.catalog, p.classes, key)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return nil
