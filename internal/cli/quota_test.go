@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bufio"
 	"io"
 	"net/http"
 	"path/filepath"
@@ -188,4 +189,23 @@ func TestMaxReadsThroughTwoWriters(t *testing.T) {
 	if s.total(`bytes_total{caller="team",direction="out"}`) == 0 {
 		t.Error("no bytes were counted")
 	}
+}
+
+func TestAPrefixFollowIsOneReadInAnyNumberOfShards(t *testing.T) {
+	t.Parallel()
+	s := newQuotaSite(t, "team read --max-reads 1")
+	follow := s.open("team", http.MethodGet, s.urls[0]+"/v1/rows?prefix=f&follow=true", "") //nolint:bodyclose // by open
+	lines := bufio.NewScanner(follow.Body)
+	for _, stream := range []string{teamStream("f", 2), s.far} {
+		s.run("root", "row\n", "append "+stream).want(t, exitOK)
+		for !strings.Contains(lines.Text(), strconv.Quote(stream)) {
+			if !lines.Scan() {
+				t.Fatalf("the follow ended before %s: %v", stream, lines.Err())
+			}
+		}
+	}
+	if n := s.total(`refusals_total{caller="team",reason="max-reads"}`); n != 0 {
+		t.Errorf("the owner refused %v reads of the follow", n)
+	}
+	s.want(http.StatusTooManyRequests, "team", http.MethodGet, "/v1/rows?prefix=f&shard=0&from=1.1&wait=0s", "")
 }

@@ -28,7 +28,7 @@ func (s *server) rowsByPrefix(w http.ResponseWriter, r *http.Request) {
 	case !query.Has("prefix"):
 		s.fail(w, r, errNoPrefix)
 		return
-	case query.Has("wait"):
+	case tailsOwnedPrefix(r):
 		serve = s.tailOwnedPrefix
 	case !isFollow(r) && !fromEnd && !query.Has("after"):
 		s.reading(s.readPrefix).ServeHTTP(w, r)
@@ -102,6 +102,11 @@ func (s *server) followPrefix(w http.ResponseWriter, r *http.Request) error {
 		breakOff(w, r)
 	}
 	return nil
+}
+
+// tailsOwnedPrefix reports whether a read is one for tailOwnedPrefix.
+func tailsOwnedPrefix(r *http.Request) bool {
+	return r.URL.Path == "/v1/rows" && r.URL.Query().Has("wait")
 }
 
 // tailOwnedPrefix serves another process, which follows a prefix in one of this writer's shards.

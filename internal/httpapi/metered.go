@@ -51,7 +51,7 @@ func (s *server) serveMetered(session *broker.Session, sendsRows bool, next http
 		account.CountRequest()
 	}
 	if sendsRows {
-		slot, err := account.AdmitRead(forwarded)
+		slot, err := admitRead(session, r, forwarded)
 		if err != nil {
 			s.fail(w, r, err)
 			return
@@ -63,6 +63,13 @@ func (s *server) serveMetered(session *broker.Session, sendsRows bool, next http
 	next.ServeHTTP(metered, r)
 	*metered = meteredWriter{}
 	meteredWriters.Put(metered)
+}
+
+func admitRead(session *broker.Session, r *http.Request, forwarded bool) (access.ReadSlot, error) {
+	if forwarded && tailsOwnedPrefix(r) {
+		return session.Account().AdmitShardRead(session.Shards())
+	}
+	return session.Account().AdmitRead(forwarded)
 }
 
 // checkAppendRate refuses a token over its rate before its body takes memory. A confirmation has no body.

@@ -37,6 +37,7 @@ type Account struct {
 	// paidAt is when the bytes appended so far are paid for at appendRate, on the clock of now.
 	paidAt                atomic.Int64
 	reads, forwardedReads atomic.Int64
+	shardReads            atomic.Int64 // see AdmitShardRead
 
 	born      time.Time
 	limitedAt [resources]atomic.Int64 // on the clock of now, or 0

@@ -97,7 +97,7 @@ func (a *Account) setQuota(q Quota) {
 }
 
 func (a *Account) usesQuota() bool {
-	return a.reads.Load()+a.forwardedReads.Load() > 0 || a.AppendDelay() > 0
+	return a.reads.Load()+a.forwardedReads.Load()+a.shardReads.Load() > 0 || a.AppendDelay() > 0
 }
 
 // AppendDelay returns how long the caller must wait before it appends again.
@@ -164,10 +164,13 @@ func (a *Account) TryRead(forwarded bool) (ReadSlot, bool) {
 	if a == nil {
 		return ReadSlot{}, true
 	}
-	count, limit := &a.reads, a.maxReads.Load()
 	if forwarded {
-		count = &a.forwardedReads
+		return takeSlot(&a.forwardedReads, a.maxReads.Load())
 	}
+	return takeSlot(&a.reads, a.maxReads.Load())
+}
+
+func takeSlot(count *atomic.Int64, limit int64) (ReadSlot, bool) {
 	for { // it counts without a limit too, because a reload can add one
 		n := count.Load()
 		if limit > 0 && n >= limit {
@@ -184,8 +187,24 @@ func (a *Account) AdmitRead(forwarded bool) (ReadSlot, error) {
 	if slot, ok := a.TryRead(forwarded); ok {
 		return slot, nil
 	}
+	return ReadSlot{}, a.refuseRead()
+}
+
+// AdmitShardRead admits one shard's part of a prefix follow or pull that another server has admitted.
+// Such a read waits in all shards at once, so the caller has its slots again for each shard.
+func (a *Account) AdmitShardRead(shards uint32) (ReadSlot, error) {
+	if a == nil {
+		return ReadSlot{}, nil
+	}
+	if slot, ok := takeSlot(&a.shardReads, a.maxReads.Load()*int64(shards)); ok {
+		return slot, nil
+	}
+	return ReadSlot{}, a.refuseRead()
+}
+
+func (a *Account) refuseRead() error {
 	a.CountRefusal(MaxReads)
 	detail := fmt.Sprintf("the token %q may have %s in flight on this server; retry when one has ended, or raise max-reads in the token file",
 		a.name, printable.Count(a.maxReads.Load(), "read"))
-	return ReadSlot{}, &QuotaError{detail, time.Second}
+	return &QuotaError{detail, time.Second}
 }

@@ -118,3 +118,16 @@ func FuzzAppendRate(f *testing.F) {
 		}
 	})
 }
+
+func TestShardReadsAreBoundedSeparately(t *testing.T) {
+	a := Account{counters: new(counters)}
+	a.setQuota(Quota{MaxReads: 2})
+	for i := range 7 {
+		if _, err := a.AdmitShardRead(3); errors.Is(err, ErrOverQuota) != (i == 6) {
+			t.Errorf("read %d: %v", i+1, err)
+		}
+	}
+	if _, err := a.AdmitRead(true); err != nil {
+		t.Errorf("a forwarded pull: %v", err)
+	}
+}
