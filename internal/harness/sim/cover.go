@@ -92,7 +92,7 @@ func Wanted() (out []string) {
 	add("database maintenance with ", string(writersRun), string(oneWriterDies), string(allWritersDie), string(writersStop))
 	add("", "stream forgotten", "forgotten stream used again")
 	add("kept ", "trim-check: clock", "reap-check: clock", "orphan: clock")
-	add("", "read fine", "read trimmed", "read deleted", "scan fine", "scan trimmed", "follow fine", "follow trimmed", "follow deleted", "salvaged", rowsDiscarded, "quarantine judged true",
+	add("", "read fine", "read trimmed", "read deleted", "scan fine", "scan trimmed", "follow fine", "follow trimmed", "follow deleted", caughtUpFollowerTold, "salvaged", rowsDiscarded, "quarantine judged true",
 		"shard fenced", "shard halted", "open held", "append local fine", "append shared fine", "append mirrored fine", "append local lease lost",
 		"row lost with its disk", "rollback detected by a reader", "rollback replayed", "rebuilt after a rollback", "rebuilt after a drop", "rebuild waited for old processes", "loss accepted", "loss refused", "read on behind a loss", "follow lost", "copy lost in mem:", "copy lost in mem:2", "append again fine", "slot absorbed as void")
 	return out

@@ -62,16 +62,21 @@ func (p *process) deleteIdleStreams(ctx context.Context, b *broker.Broker) (stop
 	}
 }
 
-// beforeIdleCommit lets the client race a writer's commit, and sometimes freezes that writer first.
+// beforeIdleCommit lets the client race a commit, and sometimes freezes its process first. An owner
+// freezes until it is replaced, and an auditor for about as long as an append takes.
 func (p *process) beforeIdleCommit(cuts []catalog.StreamCut) {
 	s := p.sim
-	if !s.cfg.idles || p.machine == nil || !slices.ContainsFunc(cuts, func(c catalog.StreamCut) bool { return c.Name == idleStream }) {
+	if !s.cfg.idles || !slices.ContainsFunc(cuts, func(c catalog.StreamCut) bool { return c.Name == idleStream }) {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.direct && p.rand("freeze "+time.Since(s.trace.began).String(), 0).IntN(4) == 0 {
-		p.stalledUntil = time.Now().Add(2 * s.cfg.Lease)
+	switch rng := p.rand("freeze "+time.Since(s.trace.began).String(), 0); {
+	case s.direct || p.immune || rng.IntN(3) > 0:
+	case p.machine == nil:
+		p.stalledUntil = time.Now().Add(2 * time.Second)
+	default:
+		p.stalledUntil = time.Now().Add(s.cfg.Lease + time.Duration(rng.Int64N(int64(s.cfg.Lease))))
 		s.cover.hit("idle commit of a frozen owner")
 	}
 	select {
