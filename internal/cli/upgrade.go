@@ -25,7 +25,7 @@ func upgradeEffects(level formatlevel.Level, acks acklevel.Change) string {
 	}
 	if level < formatlevel.Release07 {
 		text += "  - A request to many streams takes one entry of each shard's producer window, instead of one per stream.\n"
-		text += "  - Retention rules can delete idle streams (retention set --idle).\n"
+		text += "  - Prefix cursors (consume --prefix) and idle rules (retention set --idle) can be used.\n"
 	}
 	if level < formatlevel.Newest {
 		text += "  - Versions up to 0.6.0 can never use this deployment again. First upgrade all processes, and all programs that read the bucket.\n"
