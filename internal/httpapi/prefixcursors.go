@@ -56,9 +56,9 @@ func (s *server) relayToWriter(w http.ResponseWriter, r *http.Request, to route)
 		s.fail(w, r, broker.ErrReadOnly)
 		return
 	}
-	relaying := *s
+	relaying := &server{Deps: s.Deps, places: s.places}
 	relaying.Remote = remote
-	f := &forwarding{server: &relaying, route: to, w: w, r: r}
+	f := &forwarding{server: relaying, route: to, w: w, r: r}
 	var err error
 	if f.body, err = readAll(http.MaxBytesReader(w, r.Body, maxReceiptBody), nil, 0, func(int) error { return nil }); err != nil {
 		s.fail(w, r, err)
