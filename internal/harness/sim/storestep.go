@@ -8,8 +8,10 @@ import (
 	"hash/fnv"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -72,9 +74,14 @@ func (d *stepStore) Put(ctx context.Context, key string, body io.ReadSeeker, siz
 	return info, err
 }
 
-func rangeOf(r objstore.Range) string {
+// rangeOf leaves out where the read of a manifest resumes after a short body. A manifest has compressed
+// UUIDs, so its size differs between two runs of a seed.
+func rangeOf(key string, r objstore.Range) string {
 	if r == objstore.Whole {
 		return ""
+	}
+	if strings.HasPrefix(key, backup.SnapshotsPrefix) {
+		return " [the rest]"
 	}
 	return fmt.Sprintf(" [%d, %d]", r.Offset, r.Length)
 }
@@ -86,7 +93,7 @@ type opened struct {
 
 // Get implements objstore.Driver.
 func (d *stepStore) Get(ctx context.Context, key string, r objstore.Range, ifMatch string) (io.ReadCloser, objstore.Info, error) {
-	o, f, err := request(ctx, d, objstore.OpGet, key, rangeOf(r), func(ctx context.Context, _ fate) (opened, error) {
+	o, f, err := request(ctx, d, objstore.OpGet, key, rangeOf(key, r), func(ctx context.Context, _ fate) (opened, error) {
 		body, info, err := d.Driver.Get(ctx, key, r, ifMatch)
 		return opened{body, info}, err
 	})
