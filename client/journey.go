@@ -84,12 +84,18 @@ func (j *journey) planRetry(ctx context.Context, failure error) (time.Duration, 
 	if ctx.Err() != nil {
 		return 0, j.ended(ctx, failure)
 	}
-	p, _ := errors.AsType[*Problem](failure)
-	pause, on := j.judge(p, failure)
+	pause, on := j.judge(refusalIn(failure), failure)
 	if !on {
 		return 0, j.failed(failure)
 	}
 	return pause, nil
+}
+
+// refusalIn returns the server's refusal of an attempt, or nil. A Problem that the transport or
+// Config.Token has wrapped is none, and must not be retried without limit.
+func refusalIn(failure error) *Problem {
+	p, _ := failure.(*Problem) //nolint:errorlint // only an unwrapped one came from this attempt's server
+	return p
 }
 
 // pause returns the error that ends the call if ctx ends first.
