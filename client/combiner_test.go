@@ -366,6 +366,9 @@ func TestCombinedAppendsWaitAsLongAsAsked(t *testing.T) {
 				wait := d.start(d.knowingClient(Config{}), calls)
 				time.Sleep(19 * time.Second)
 				d.wantRequests(3)
+				if !leaver.returned.Load() {
+					t.Fatal("the call has outlasted its context")
+				}
 				if !errors.Is(leaver.err, context.DeadlineExceeded) || !errors.Is(leaver.err, ErrUnavailable) || errors.Is(leaver.err, ErrUnknown) {
 					t.Error(leaver.err)
 				}
