@@ -26,9 +26,13 @@ type throughput struct {
 	samples int
 	limit   float64 // zero until commits have been slow
 	slowAt  time.Time
+	// distance is the least that was reported since large commits began. They delay all other commits, so
+	// a later report may be their own effect.
+	distance time.Duration
+	largeAt  time.Time
 }
 
-// observe records a commit, even a failed one. distance is a known minimum of its duration.
+// observe records a commit, even a failed one. distance is how long other requests have recently taken.
 func (t *throughput) observe(now time.Time, bytes int64, took, distance time.Duration) {
 	if bytes < largeBytes {
 		// Small commits also wait for new connections and behind other writers, so an increase counts slowly.
@@ -36,7 +40,11 @@ func (t *throughput) observe(now time.Time, bytes int64, took, distance time.Dur
 		return
 	}
 	t.roundTrip = min(t.roundTrip, took)
-	transfer := took - max(t.roundTrip, distance)
+	if now.Add(-took).Sub(t.largeAt) > doublingTime {
+		t.distance = distance
+	}
+	t.distance, t.largeAt = min(t.distance, distance), now
+	transfer := took - max(t.roundTrip, t.distance)
 	rate := float64(bytes) / max(transfer, took/4, time.Microsecond).Seconds()
 	t.recent[t.samples%len(t.recent)] = rate
 	t.samples++
