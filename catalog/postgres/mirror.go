@@ -56,6 +56,8 @@ func (m mirrorStore) AckConsumer(ctx context.Context, c segment.Chain, term segm
 
 func (m mirrorStore) Discard(ctx context.Context, c segment.Chain, from segment.Seq) error {
 	return m.change(ctx, "DiscardMirror", nil, func(t *tx) error {
+		// An absorb holds the chain's row, and locks pieces before the gate.
+		t.exec("SELECT FROM chain WHERE epoch = $1::int8 AND shard = $2::int8 FOR UPDATE", int64(c.Epoch), int64(c.Shard))
 		t.closeGate(c)
 		t.exec("DELETE FROM mirror WHERE epoch = $1::int8 AND shard = $2::int8 AND next > $3", int64(c.Epoch), int64(c.Shard), column.Seq(from))
 		return nil
@@ -120,7 +122,16 @@ func (t *tx) closeGate(c segment.Chain) {
 	t.exec("UPDATE mirror_gate SET term = 0 WHERE epoch = $1::int8 AND shard = $2::int8", int64(c.Epoch), int64(c.Shard))
 }
 
-// absorbMirrored is the last step of AbsorbSlot, because the chain's appends wait from here until
+// deleteEarlierPieces does most of an absorb's work before it locks the gate, so that the chain's appends continue.
+// The segment's last piece stays. It shows the extent to CheckMirroredAbsorb, whose refusal rolls this back.
+// It is also the only piece that an Append can send again, which would wait for its deletion while holding the gate.
+func (t *tx) deleteEarlierPieces(slot *catalog.SlotRow) {
+	const ofSlot = piecesOfChain + " AND base = $3 AND uuid = $4"
+	t.exec("DELETE FROM mirror "+ofSlot+" AND to_offset < (SELECT max(to_offset) FROM mirror "+ofSlot+")",
+		int64(slot.Epoch), int64(slot.Shard), int64(slot.First), slot.UUID[:])
+}
+
+// absorbMirrored is the last step of AbsorbSlot, because the chain's appends wait from its lock of the gate until
 // the commit. term is the chain's current term. A chain without a gate accepts no pieces, and only
 // a holder of the chain's row creates one.
 func (t *tx) absorbMirrored(slot *catalog.SlotRow, term segment.Term) error {
@@ -128,6 +139,7 @@ func (t *tx) absorbMirrored(slot *catalog.SlotRow, term segment.Term) error {
 	var draining bool
 	var extents []mirrortable.Extent
 	t.askDraining(&draining)
+	t.deleteEarlierPieces(slot)
 	t.exec("SELECT FROM mirror_gate WHERE epoch = $1::int8 AND shard = $2::int8 FOR UPDATE", epoch, shard)
 	t.askExtents(&extents, piecesOfChain, epoch, shard)
 	if err := t.flush(); err != nil {

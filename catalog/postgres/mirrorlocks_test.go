@@ -203,3 +203,23 @@ func TestMirrorBehindPgBouncer(t *testing.T) {
 	w.append(mirrortable.Stored, p)
 	w.holds(p)
 }
+
+// An absorb that waits for the gate has already deleted all of its pieces but the last, which can be sent again.
+func TestAbsorbDeletesPiecesBeforeItLocksTheGate(t *testing.T) {
+	t.Parallel()
+	ctx, d := t.Context(), openWith(t, Options{DSN: pgserver.NewDatabase(t)})
+	w := newMirrorWorld(t, d)
+	w.open()
+	last := w.piece(testChain, 2, 2)
+	w.append(mirrortable.Stored, w.piece(testChain, 2, 0), w.piece(testChain, 2, 1), last)
+	appending := must(d.pool.Begin(ctx))
+	must(appending.Exec(ctx, "SELECT FROM mirror_gate FOR SHARE"))
+	var untouched int
+	w.ok(whileOpen(t, d, func() error {
+		err := d.pool.QueryRow(ctx, "SELECT count(*) FROM (SELECT FROM mirror FOR UPDATE SKIP LOCKED) free").Scan(&untouched)
+		must(d.insertPieces(ctx, appending.Conn(), []mirrortable.Piece{last}))
+		return errors.Join(err, appending.Commit(ctx))
+	}, func() error { return w.absorb(slotOf(testChain, 2, slotRows)) }))
+	wantSame(t, "pieces that the absorb had not deleted", untouched, 1)
+	w.holds()
+}
