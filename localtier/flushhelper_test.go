@@ -6,11 +6,15 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/segment"
 )
 
-type fixedLog struct{ open bool }
+type fixedLog struct {
+	open    bool
+	segment segment.ID
+}
 
-func (l *fixedLog) State() wal.State { return wal.State{Open: l.open} }
+func (l *fixedLog) State() wal.State { return wal.State{Open: l.open, Segment: l.segment} }
 
 func TestFlushHelperWorksOnlyWhileNoSegmentIsOpen(t *testing.T) {
 	log := &fixedLog{open: true}
@@ -30,5 +34,21 @@ func TestFlushHelperWorksOnlyWhileNoSegmentIsOpen(t *testing.T) {
 	close(finish)
 	if err := helper.cores.Acquire(t.Context(), 1); err != nil {
 		t.Errorf("the helper kept its core: %v", err)
+	}
+}
+
+func TestLargeSlotsTakeTurnsWhileTheirShardKeepsUp(t *testing.T) {
+	const slot = 7
+	for log, wantTurn := range map[fixedLog]bool{
+		{open: true, segment: slot + 1}: true,
+		{open: true, segment: slot + 2}: false,
+		{open: false, segment: slot}:    false,
+	} {
+		helper := flushHelper{log: &log, cores: semaphore.NewWeighted(1)}
+		done := helper.awaitTurn(t.Context(), slot)
+		if free := helper.cores.TryAcquire(1); free == wantTurn {
+			t.Errorf("%+v: the core is free: %t", log, free)
+		}
+		done()
 	}
 }

@@ -97,7 +97,8 @@ func (s *shardLog) send(ctx context.Context, p parcel) (objstore.Info, *segment.
 		Sealed: p.sealed.UnixNano(), ID: p.id, Fence: p.fence, Closed: p.closed,
 	}
 	if !p.fence && p.meta.Length > maxQueuedEncode && s.wal != nil {
-		options.Helper = flushHelper{log: s.wal, cores: s.limits.uploads.helpers}
+		helper := flushHelper{log: s.wal, cores: s.limits.uploads.helpers}
+		options.Helper, options.AwaitTurn = helper, func() func() { return helper.awaitTurn(ctx, p.bundle.Identity().ID) }
 	}
 	footer, err := s.limits.uploads.encode(ctx, p.bundle, w, options)
 	if err != nil {

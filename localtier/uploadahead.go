@@ -39,7 +39,7 @@ const (
 // uploadBudget bounds the segment bytes that a writer's shards upload at once.
 type uploadBudget struct {
 	small, large, encoders *semaphore.Weighted
-	helpers                *semaphore.Weighted // second goroutines that compress large slots
+	helpers                *semaphore.Weighted // cores that compress large slots in turn, or as second goroutines
 	queuedFrom             int64
 }
 
@@ -82,6 +82,20 @@ func (h flushHelper) TryGo(work func()) bool {
 		work()
 	}()
 	return true
+}
+
+// awaitTurn leaves half of the cores to appends while large slots are compressed, as encode does for smaller
+// ones. A slot does not wait if its shard is being flushed, or has fallen behind its appends.
+func (h flushHelper) awaitTurn(ctx context.Context, id segment.ID) (done func()) {
+	state := h.log.State()
+	keepsUp := state.Open && state.Segment == id+1
+	if !keepsUp {
+		return func() {}
+	}
+	if h.cores.Acquire(ctx, 1) != nil {
+		return func() {} // the upload fails at its next write
+	}
+	return func() { h.cores.Release(1) }
 }
 
 func (b uploadBudget) of(seg wal.SealedSegment) (pool *semaphore.Weighted, cost int64) {

@@ -20,6 +20,8 @@ type BundleOptions struct {
 	// Helper, if set, is offered every other section of a large segment. TryGo either starts work
 	// on another goroutine or returns false. The slot's bytes are the same in both cases.
 	Helper interface{ TryGo(work func()) bool }
+	// AwaitTurn, if set, is called before each other section is compressed. done is called before that is written.
+	AwaitTurn func() (done func())
 }
 
 // Small slots can be written hundreds of times per second, so their buffers are reused.
@@ -39,7 +41,7 @@ func (b *Bundle) WriteTo(w io.Writer, opt BundleOptions) (*Footer, error) {
 		slot.ID = opt.ID
 	}
 	f := &Footer{Kind: ObjSlot, Object: opt.Object, Created: opt.Created, Writer: opt.Writer, Slot: &slot}
-	out := bundleWriter{b: b, o: NewObjectWriter(w, f), cutter: bundleCutter{b: b, rest: b.order}}
+	out := bundleWriter{b: b, o: NewObjectWriter(w, f), cutter: bundleCutter{b: b, rest: b.order}, awaitTurn: opt.AwaitTurn}
 	out.o.f.Chunks = make([]Chunk, 0, len(b.streams))
 	if b.slot.Length <= smallBundle {
 		out.encoder = smallEncoders.Get().(*sectionEncoder)
@@ -66,6 +68,8 @@ type bundleWriter struct {
 	encoder *sectionEncoder
 	helper  *sectionEncoder // nil without BundleOptions.Helper
 	tryGo   func(work func()) bool
+
+	awaitTurn func() (done func()) // may be nil
 }
 
 // writeNext writes one section, or two of a large segment. Both are cut before either is compressed,
@@ -98,7 +102,7 @@ func (w *bundleWriter) writeNext() error {
 
 func (w *bundleWriter) writeSerially(sections ...section) error {
 	for _, s := range sections {
-		if err := w.encoder.encode(w.b, s); err != nil {
+		if err := w.encode(s); err != nil {
 			return err
 		}
 		if err := w.add(w.encoder.chunks); err != nil {
@@ -106,6 +110,14 @@ func (w *bundleWriter) writeSerially(sections ...section) error {
 		}
 	}
 	return nil
+}
+
+func (w *bundleWriter) encode(s section) error {
+	if w.awaitTurn != nil {
+		done := w.awaitTurn()
+		defer done()
+	}
+	return w.encoder.encode(w.b, s)
 }
 
 func (w *bundleWriter) add(chunks []encodedChunk) error {
