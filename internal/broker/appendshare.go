@@ -9,7 +9,6 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/server/access"
-	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -19,7 +18,7 @@ import (
 //
 //   - While callers share a shard, they divide the mirror's capacity, so that no shard falls back to the bucket.
 //     Each is sure of an equal share, and may use what the others leave.
-//   - While a quiet caller is active, the heavy ones have only a few round trips' worth of work in flight.
+//   - While a quiet caller is active, the heavy ones have only as much work in flight as appendWindow allows.
 
 const (
 	// activeFor is how long a caller counts as active after an append.
@@ -35,16 +34,12 @@ const (
 
 	// requestWork and appendWork are about the CPU time of a request, and of each of its appends.
 	requestWork, appendWork = 120 * time.Microsecond, 8 * time.Microsecond
-	// The work in flight takes windowTrips round trips, and at least minWindow. It has windowUnits.
-	windowTrips, minWindow, windowUnits = 3, 2 * time.Millisecond, 1 << 16
-	// An append that takes stuckWindows waits for something else, such as the bucket, and frees its units.
-	stuckWindows = 8
 
 	// A heavy caller causes heavyLoad seconds of work per second, heavyShare of all, and quietFactor times another's.
 	heavyLoad, heavyShare, quietFactor = 0.05, 0.25, 8
 )
 
-// anyShard stands for the shards of a Kafka request, which are not known when it is admitted.
+// anyShard represents the shards of a Kafka request, which are not known when it is admitted.
 const anyShard = ^segment.Shard(0)
 
 // appendLoad is one request's appends to a shard.
@@ -62,7 +57,7 @@ type appendShares struct {
 	lastOn   map[segment.Shard]*appender
 	sharedAt time.Time // when two callers last used the same shard
 	paidAt   time.Time // of all callers' bytes, at the mirror's capacity
-	inFlight *memlimit.Pool
+	window   *appendWindow
 
 	measured     time.Time
 	capacity     localtier.Capacity
@@ -75,13 +70,14 @@ type appender struct {
 	seen   time.Time
 	load   float64   // seconds of work, in about the last second
 	paidAt time.Time // of its bytes, at an equal share of the capacity
+	usual  usualLatency
 }
 
 // turn is what an appendLoad has to wait for.
 type turn struct {
 	delay time.Duration
-	units int64         // of appendShares.inFlight
-	lease time.Duration // of those units
+	claim windowClaim   // of a heavy caller
+	quiet *usualLatency // of a caller whose latency adjusts the window
 }
 
 // AdmitProduce waits until the caller may queue a Kafka request of that size. Call done once it is acknowledged.
@@ -119,24 +115,22 @@ func (s *appendShares) await(ctx context.Context, l appendLoad, writer capacityS
 			return nil, err
 		}
 	}
-	if t.units == 0 {
+	if t.quiet != nil {
+		began := time.Now()
+		return func() { s.window.observe(t.quiet, time.Since(began)) }, nil
+	}
+	if t.claim.units == 0 {
 		return func() {}, nil
 	}
-	if !s.inFlight.TryAcquire(l.by, t.units) {
+	if !s.window.inFlight.TryAcquire(l.by, t.claim.units) {
 		if t.delay == 0 {
 			l.by.CountRefusal(access.Mirror)
 		}
-		if err := s.inFlight.Acquire(ctx, l.by, t.units); err != nil {
+		if err := s.window.inFlight.Acquire(ctx, l.by, t.claim.units); err != nil {
 			return nil, err
 		}
 	}
-	release := func() { s.inFlight.Release(l.by, t.units) }
-	stuck := time.AfterFunc(t.lease, release)
-	return func() {
-		if stuck.Stop() {
-			release()
-		}
-	}, nil
+	return s.window.hold(l.by, t.claim), nil
 }
 
 func (s *appendShares) plan(l appendLoad, writer capacitySource) (t turn) {
@@ -150,17 +144,20 @@ func (s *appendShares) plan(l appendLoad, writer capacitySource) (t turn) {
 	bytes := float64(l.bytes + l.appends*framingBytes)
 	work := (requestWork+time.Duration(l.appends)*appendWork)/s.cores + timeFor(bytes, s.capacity.Speed)
 	caller.load += work.Seconds()
+	waitsForBucket := l.ack == localtier.AckShared || l.ack == localtier.AckDefault && s.capacity.Shared
+	light := caller.load < heavyLoad || quietFactor*caller.load < s.total
+	if light && work < minRoundTrip && !waitsForBucket {
+		t.quiet = &caller.usual
+	}
 	if len(s.callers) == 1 {
-		return turn{}
+		return t
 	}
 	if now.Sub(s.sharedAt) < activeFor && s.capacity.Sustained > 0 {
 		t.delay = s.pace(now, caller, timeFor(bytes, s.capacity.Sustained))
 	}
 	heavy := caller.load > max(heavyLoad, heavyShare*s.total, quietFactor*s.least)
-	waitsForBucket := l.ack == localtier.AckShared || l.ack == localtier.AckDefault && s.capacity.Shared
 	if heavy && !waitsForBucket {
-		window := max(minWindow, windowTrips*s.capacity.RoundTrip)
-		t.units, t.lease = max(1, int64(min(work, window)*windowUnits/window)), stuckWindows*max(window, work)
+		t.claim = s.window.claim(now, work, s.capacity.RoundTrip)
 	}
 	return t
 }
@@ -173,7 +170,7 @@ func timeFor(bytes, perSecond float64) time.Duration {
 func (s *appendShares) measure(now time.Time, capacity localtier.Capacity) {
 	if s.callers == nil {
 		s.callers, s.lastOn = map[*access.Account]*appender{}, map[segment.Shard]*appender{}
-		s.inFlight = memlimit.NewSlots(windowUnits, access.Mirror)
+		s.window = newAppendWindow()
 	}
 	decay := math.Exp(-now.Sub(s.measured).Seconds())
 	s.measured, s.capacity, s.cores = now, capacity, time.Duration(runtime.GOMAXPROCS(0))

@@ -18,6 +18,9 @@ import (
 type sharedWriter struct {
 	capacity localtier.Capacity
 	latency  time.Duration
+	// crowding is what each request in flight adds to a new one.
+	crowding time.Duration
+	inFlight atomic.Int64
 	shares   appendShares
 	accounts access.Accounts
 }
@@ -68,7 +71,8 @@ func (w *sharedWriter) send(ctx context.Context, team *team) {
 		if n := team.inFlight.Add(1); n > team.mostInFlight.Load() {
 			team.mostInFlight.Store(n)
 		}
-		time.Sleep(w.latency)
+		time.Sleep(w.latency + time.Duration(w.inFlight.Add(1)-1)*w.crowding)
+		w.inFlight.Add(-1)
 		team.inFlight.Add(-1)
 		done()
 		time.Sleep(team.pause)
@@ -159,4 +163,21 @@ func TestAHeavyCallerLeavesShortQueuesForAQuietOne(t *testing.T) {
 			t.Errorf("without a quiet team, it had only %d requests in flight", heavy.mostInFlight.Load())
 		}
 	})
+}
+
+func TestAQuietCallersLatencyAdjustsTheWindow(t *testing.T) {
+	t.Parallel()
+	for crowding, want := range map[time.Duration]struct{ least, most int64 }{0: {24, 256}, time.Millisecond: {1, 12}} {
+		synctest.Test(t, func(t *testing.T) {
+			w := &sharedWriter{capacity: localtier.Capacity{Speed: 256 << 20, RoundTrip: 2 * time.Millisecond}, latency: 2 * time.Millisecond, crowding: crowding}
+			heavy, quiet := &team{name: "a", shards: []segment.Shard{0}, connections: 256, bytes: 32 << 10}, quietTeam(1)
+			quiet.pause = 3 * time.Millisecond
+			w.run(0, quiet)
+			w.run(8, heavy, quiet)
+			w.run(1, heavy, quiet)
+			if got := heavy.mostInFlight.Load(); got < want.least || got > want.most {
+				t.Errorf("at %v per request, the heavy team had %d in flight, want %+v", crowding, got, want)
+			}
+		})
+	}
 }
