@@ -53,11 +53,25 @@ func newArena(t *testing.T) *arena {
 	return a
 }
 
+// emptyTables avoids TRUNCATE, which replaces the file of every table and index, and makes all
+// sessions plan their statements again.
+const emptyTables = `DO $$
+DECLARE
+	tables regclass[] := '{strandline.settings, strandline.topology, strandline.chain, strandline.term, strandline.slot, strandline.stream,
+		strandline.object, strandline.ref, strandline.marker, strandline.lease, strandline.intent, strandline.auditor, strandline.audit}';
+	name regclass;
+BEGIN
+	SET LOCAL session_replication_role = replica; -- the order of the tables does not matter
+	FOREACH name IN ARRAY tables LOOP
+		EXECUTE format('DELETE FROM %s', name);
+	END LOOP;
+	PERFORM setval(seqrelid, seqstart, false) FROM pg_sequence JOIN pg_depend ON classid = 'pg_class'::regclass AND objid = seqrelid WHERE refobjid = ANY (tables::oid[]);
+END $$`
+
 // clear empties every table.
 func (a *arena) clear() {
 	a.t.Helper()
-	if _, err := a.raw.Exec(a.t.Context(), "TRUNCATE strandline.settings, strandline.topology, strandline.chain, strandline.term, strandline.slot, strandline.stream, "+
-		"strandline.object, strandline.ref, strandline.marker, strandline.lease, strandline.intent, strandline.auditor, strandline.audit RESTART IDENTITY"); err != nil {
+	if _, err := a.raw.Exec(a.t.Context(), emptyTables); err != nil {
 		a.t.Fatal(err)
 	}
 }
