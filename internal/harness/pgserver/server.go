@@ -135,7 +135,7 @@ func (s *Server) runTool(ctx context.Context, name string, args ...string) error
 // initialise makes the data directory. The files need no fsync: a machine that loses its
 // power now starts the test anew.
 func (s *Server) initialise(ctx context.Context) error {
-	if err := s.writeFile("password", s.password+"\n"); err != nil {
+	if err := s.writeFile("password", scramSecret(s.password)+"\n"); err != nil {
 		return err
 	}
 	err := s.runTool(ctx, "initdb", "--pgdata", s.data(), "--username", superuser, "--pwfile", filepath.Join(s.dir, "password"),
