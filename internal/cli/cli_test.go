@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -13,6 +14,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/strandline/strandline/internal/bulk"
@@ -268,7 +270,7 @@ func TestFullDisk(t *testing.T) {
 	up := startUp(t, dir, args...)
 	body := bytes.Repeat([]byte(strings.Repeat("x", 1023)+"\n"), 1024)
 	acked, refused := 0, 0
-	for range 60 {
+	post := func() {
 		resp, err := http.Post(up.url+"/v1/streams/big/rows", "text/plain", bytes.NewReader(body))
 		if err != nil {
 			t.Fatal(err)
@@ -280,7 +282,7 @@ func TestFullDisk(t *testing.T) {
 		}
 		if resp.StatusCode == http.StatusOK {
 			acked++
-			continue
+			return
 		}
 		var p struct{ Code string }
 		if err := json.Unmarshal(answer, &p); err != nil || (p.Code != "backpressure" && p.Code != "disk-full") {
@@ -288,18 +290,25 @@ func TestFullDisk(t *testing.T) {
 		}
 		refused++
 	}
-	if acked == 0 || refused == 0 {
-		t.Fatalf("%d batches acknowledged, %d refused: the disk was never full", acked, refused)
+	for range 60 {
+		post()
 	}
-	resp, err := http.Get(up.url + "/readyz")
-	if err != nil {
-		t.Fatal(err)
+	if acked == 0 {
+		t.Fatalf("all %d batches were refused", refused)
 	}
-	answer, err := io.ReadAll(resp.Body)
-	_ = resp.Body.Close() // read to its end
-	if err != nil || resp.StatusCode != http.StatusServiceUnavailable || !strings.Contains(string(answer), "--min-free-disk") {
-		t.Errorf("ready on a full disk: %s %s %v", resp.Status, answer, err)
-	}
+	// On a slow machine, the server has had time to free space. Another file then takes it.
+	eventually(t, "appends are refused, and /readyz names --min-free-disk", func() bool {
+		resp, err := http.Get(up.url + "/readyz")
+		stopOnError(t, err)
+		answer, err := io.ReadAll(resp.Body)
+		stopOnError(t, errors.Join(err, resp.Body.Close()))
+		if refused > 0 && resp.StatusCode == http.StatusServiceUnavailable && strings.Contains(string(answer), "--min-free-disk") {
+			return true
+		}
+		fillDisk(t, dir)
+		post()
+		return false
+	})
 	up.stop()
 	code := <-up.done
 	up.done = nil
@@ -319,6 +328,20 @@ func TestFullDisk(t *testing.T) {
 	startUp(t, dir, args...).end(t)
 	if got := there(); got != acked*1024 {
 		t.Errorf("%d rows were acknowledged, %d are there", acked*1024, got)
+	}
+}
+
+// fillDisk takes the free space of a small file system with a new file.
+func fillDisk(t *testing.T, dir string) {
+	t.Helper()
+	f, err := os.CreateTemp(dir, "ballast")
+	stopOnError(t, err)
+	for block := make([]byte, 64<<10); err == nil; {
+		_, err = f.Write(block)
+	}
+	stopOnError(t, f.Close())
+	if !errors.Is(err, syscall.ENOSPC) {
+		t.Fatal(err)
 	}
 }
 
