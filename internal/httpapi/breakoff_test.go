@@ -12,11 +12,14 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	sdk "github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/harness/child"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -41,16 +44,16 @@ func behindNginx(t *testing.T, upstream string) string {
 			t.Skip("needs nginx")
 		}
 	}
-	free, err := net.Listen("tcp", "127.0.0.1:0")
+	free, err := child.ReserveAddress() // an ephemeral port may be taken before nginx has started
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir, address := t.TempDir(), free.Addr().String()
+	dir, address := t.TempDir(), free.String()
 	conf := fmt.Sprintf(`events {} http { access_log off;
 		client_body_temp_path tmp; proxy_temp_path tmp; fastcgi_temp_path tmp; uwsgi_temp_path tmp; scgi_temp_path tmp;
 		server { listen %s; location / { proxy_pass %s; } } }`, address, upstream)
 	cmd := exec.CommandContext(t.Context(), nginx, "-p", dir, "-c", "nginx.conf", "-e", "stderr", "-g", "daemon off; master_process off; pid nginx.pid;")
-	if err := errors.Join(free.Close(), os.WriteFile(filepath.Join(dir, "nginx.conf"), []byte(conf), 0o600), cmd.Start()); err != nil {
+	if err := errors.Join(os.WriteFile(filepath.Join(dir, "nginx.conf"), []byte(conf), 0o600), cmd.Start()); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Wait() }) // the test's context has killed it
@@ -86,10 +89,48 @@ func rowsThen(rows int) http.Handler {
 	})
 }
 
+// patientHandler can keep a connection from breaking until the reader has the error line. When its
+// upstream fails, nginx discards what it has buffered for a slow reader.
+type patientHandler struct {
+	next   http.Handler
+	reader atomic.Pointer[errorLineWatch] // nil if the connection breaks without waiting
+}
+
+func (h *patientHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if reader := h.reader.Swap(nil); reader != nil {
+		defer func() {
+			select {
+			case <-reader.seen:
+			case <-r.Context().Done():
+			}
+		}()
+	}
+	h.next.ServeHTTP(w, r)
+}
+
+// errorLineWatch collects a body, and closes seen at the end of its error line.
+type errorLineWatch struct {
+	body []byte
+	last lastLine
+	seen chan struct{}
+	once sync.Once
+}
+
+func (w *errorLineWatch) Write(p []byte) (int, error) {
+	w.body = append(w.body, p...)
+	for line := range bytes.Lines(p) {
+		if w.last.add(line); w.last.isError() {
+			w.once.Do(func() { close(w.seen) })
+		}
+	}
+	return len(p), nil
+}
+
 func TestFailedReadFailsForCurlAndThroughNginx(t *testing.T) {
 	t.Parallel()
 	for _, rows := range []int{2, 100_000} { // the larger response exceeds the sockets' buffers
-		plain, secure := serveBoth(t, rowsThen(rows))
+		h, large := &patientHandler{next: rowsThen(rows)}, rows > 2
+		plain, secure := serveBoth(t, h)
 		proxy := behindNginx(t, plain.URL)
 		for name, way := range map[string][]string{
 			"directly": {plain.URL}, "HTTP/1.0": {plain.URL, "--http1.0"}, "with an end marker": {plain.URL, "-H", endMarkerHeader + ": true"},
@@ -97,7 +138,14 @@ func TestFailedReadFailsForCurlAndThroughNginx(t *testing.T) {
 		} {
 			for _, format := range []string{"envelope", "lines", "raw"} {
 				read := func(stream string) ([]byte, error) {
-					return curlCommand(t, append([]string{way[0] + "/v1/streams/" + stream + "/rows?format=" + format}, way[1:]...)...).Output()
+					out := &errorLineWatch{seen: make(chan struct{})}
+					if large && strings.HasPrefix(name, "nginx") && format == "envelope" && stream == "lost" {
+						h.reader.Store(out)
+					}
+					cmd := curlCommand(t, append([]string{way[0] + "/v1/streams/" + stream + "/rows?format=" + format}, way[1:]...)...)
+					cmd.Stdout = out
+					err := cmd.Run()
+					return out.body, err
 				}
 				body, err := read("lost")
 				if err == nil {
@@ -114,6 +162,9 @@ func TestFailedReadFailsForCurlAndThroughNginx(t *testing.T) {
 		c, err := sdk.New(sdk.Config{URL: proxy, HTTP: plain.Client(), Patience: -1})
 		if err != nil {
 			t.Fatal(err)
+		}
+		if large {
+			h.reader.Store(&errorLineWatch{}) // this client hangs up at the error line
 		}
 		if n, err := countItems(c.Rows(t.Context(), "lost", sdk.ReadOptions{})); n != rows || !errors.Is(err, sdk.ErrDamage) {
 			t.Errorf("the client got %d of %d rows: %v", n, rows, err)
