@@ -21,6 +21,9 @@ const (
 	fileTime = 30 * time.Microsecond
 	// maxLanes bounds the queues that a writer takes from the kernel.
 	maxLanes = 32
+	// With crowdedLogs in rounds or waiting, the work per file limits the rate. Fewer rounds at once
+	// then put more frames into each sync.
+	crowdedLogs = 24
 )
 
 // Rounds commits the small groups of several logs on one disk together. It is safe for concurrent use.
@@ -34,6 +37,8 @@ type Rounds struct {
 	mu      sync.Mutex
 	latency time.Duration // a moving average
 	running int
+	busy    int // logs in the running rounds
+	crowded bool
 	idle    []*lane
 	waiting []*Log // oldest first
 }
@@ -107,6 +112,7 @@ func (rs *Rounds) lead(leader *Log, ln *lane) {
 	n := min(len(rs.waiting), roundLogs-1)
 	ln.logs = append(append(ln.logs[:0], leader), rs.waiting[:n]...)
 	rs.waiting = slices.Delete(rs.waiting, 0, n)
+	rs.busy += len(ln.logs)
 	rs.mu.Unlock()
 
 	took := ln.run()
@@ -120,7 +126,8 @@ func (rs *Rounds) pass(ln *lane, latency time.Duration) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	rs.latency += (min(max(latency, 0), roundPatience) - rs.latency) / 32
-	rs.running--
+	rs.crowded = rs.busy+len(rs.waiting) >= crowdedLogs
+	rs.running, rs.busy = rs.running-1, rs.busy-len(ln.logs)
 	rs.idle = append(rs.idle, ln)
 	if len(rs.waiting) == 0 {
 		return
@@ -133,7 +140,11 @@ func (rs *Rounds) pass(ln *lane, latency time.Duration) {
 
 // takeLane returns nil if enough rounds are running. The caller holds mu.
 func (rs *Rounds) takeLane() *lane {
-	limit := int(time.Duration(rs.lanes) * max(rs.latency, slowDisk) / slowDisk)
+	lanes := rs.lanes
+	if rs.crowded {
+		lanes = max(lanes/4, 1)
+	}
+	limit := int(time.Duration(lanes) * max(rs.latency, slowDisk) / slowDisk)
 	if rs.running >= min(limit, maxLanes) {
 		return nil
 	}

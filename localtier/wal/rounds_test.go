@@ -21,9 +21,13 @@ type heldLog struct {
 	disk *slowSync
 }
 
-func openHeldLogs(t *testing.T, n int) (logs []heldLog) {
+func openHeldLogs(t *testing.T, n int) []heldLog {
 	t.Helper()
-	rounds := wal.NewRounds(1)
+	return openHeldLogsWith(t, wal.NewRounds(1), n)
+}
+
+func openHeldLogsWith(t *testing.T, rounds *wal.Rounds, n int) (logs []heldLog) {
+	t.Helper()
 	for range n {
 		disk := &slowSync{FS: powercut.New(), entered: make(chan struct{}, 1000), gate: make(chan struct{})}
 		cfg := config(disk)
@@ -230,6 +234,25 @@ func TestOnlyASuccessfulWriteIsOfferedForCopying(t *testing.T) {
 		}
 		if _, _, err := segment.ParseFrame(raw, end.UUID, start.Byte); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+func TestManyBusyLogsRunOneRoundAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const lanes, crowd = 4, 30
+		logs := openHeldLogsWith(t, wal.NewRounds(lanes), lanes+crowd)
+		for _, l := range logs {
+			l.queue(t)
+		}
+		for _, l := range logs[:lanes-1] {
+			l.release()
+			logs[lanes].wantSyncs(t, 0)
+		}
+		logs[lanes-1].release()
+		for _, l := range logs[lanes:] {
+			l.wantSyncs(t, 1)
+			l.release()
 		}
 	})
 }
