@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/streams/erasure"
 )
 
 // Config holds the tunables; the zero value of a field means its default.
@@ -39,6 +40,8 @@ type Config struct {
 	ScanRefs int
 	// Clock is the monotonic clock that plans are aged by.
 	Clock func() time.Time
+	// Erasures has the rows that reads omit. By default a Reader has its own cache of its catalog's.
+	Erasures *erasure.Cache
 }
 
 // The defaults.

@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/mirror"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -43,6 +44,9 @@ func New(cat catalog.Catalog, classes objstore.Classes, cfg Config) (*Reader, er
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
+	if cfg.Erasures == nil {
+		cfg.Erasures = erasure.NewCache(cat)
+	}
 	footers := newFooterCache(cfg.Footers)
 	footers.maxWeight = cfg.Footers * weightPerFooter
 	return &Reader{
@@ -50,6 +54,9 @@ func New(cat catalog.Catalog, classes objstore.Classes, cfg Config) (*Reader, er
 		mirror: mirror.NewSource(cat, classes), frameGets: semaphore.NewWeighted(frameGetBytes),
 	}, nil
 }
+
+// Erasures returns the cache of the rows that the Reader omits.
+func (r *Reader) Erasures() *erasure.Cache { return r.cfg.Erasures }
 
 // Row is a row with the epoch of its position. Its bytes are those of the chunk it came in,
 // which are used again: they are valid until the loop's next step, and must not be

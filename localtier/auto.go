@@ -18,7 +18,6 @@ import (
 	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/base/advice"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/localtier/internal/lease"
 	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/segment"
 )
@@ -76,7 +75,7 @@ func openAuto(ctx context.Context, o Options, b absorb.Bucket) (*Writer, error) 
 	w.auto = &assigner{
 		w: w, id: id.String(), chains: o.Catalog, bucket: b, limits: newLimits(o), lock: lock, rounds: newRounds(o),
 		started: make(chan error, 1), leave: make(chan struct{}, 1), left: make(chan struct{}), stopped: make(chan struct{}),
-		trust: trust{heard: lease.Lease{Life: assign.Trust, Now: time.Now}}, prober: assign.NewProber(o.Network),
+		trust: trust{heard: leasePeriod{Life: assign.Trust, Now: time.Now}}, prober: assign.NewProber(o.Network),
 	}
 	if o.unchecked {
 		w.auto.bucketErr = witness.ErrUnchecked // until the first probe

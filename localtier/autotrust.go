@@ -11,12 +11,11 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/localtier/internal/lease"
 )
 
 // trust says whether a writer may rely on its claims without asking the catalog.
 type trust struct {
-	heard   lease.Lease                   // from the last heartbeat that was followed by a check of the claims
+	heard   leasePeriod                   // from the last heartbeat that was followed by a check of the claims
 	quick   atomic.Bool                   // only assign.QuickTrust of that lease counts
 	renewed atomic.Pointer[chan struct{}] // closed by the next renewal; nil before the first
 

@@ -22,7 +22,6 @@ import (
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/localtier/internal/ackrecord"
-	"github.com/strandline/strandline/localtier/internal/lease"
 	"github.com/strandline/strandline/localtier/internal/marks"
 	"github.com/strandline/strandline/localtier/internal/mirroring"
 	"github.com/strandline/strandline/localtier/internal/olddeletes"
@@ -97,7 +96,7 @@ type shardLog struct {
 
 	carried   carried
 	snapshots snapshotFloor
-	lease     lease.Lease
+	lease     leasePeriod
 	progress  progress
 	index     index
 	disk      freeDisk
@@ -229,7 +228,7 @@ func newShard(o Options, b absorb.Bucket, shard segment.Shard, shared *limits) *
 		log: o.Logger, now: o.Now, cut: o.Cut, trace: o.Trace, onRetry: o.OnRetry, mirrorTable: o.mirror, task: o.task,
 		limits: shared, cursors: make(chan struct{}, 1),
 	}
-	s.lease = lease.Lease{Life: o.Config.LeaseTime, Now: o.Now}
+	s.lease = leasePeriod{Life: o.Config.LeaseTime, Now: o.Now}
 	s.startedUnchecked = o.unchecked
 	s.progress.changed = make(chan struct{})
 	s.offered = make(chan *syncingSegment, 1)

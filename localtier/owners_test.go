@@ -15,7 +15,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/harness/faultstore"
-	"github.com/strandline/strandline/localtier/internal/lease"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -419,7 +418,7 @@ func TestNoIdentity(t *testing.T) {
 // TestLease: what the process believes of its lease, by both clocks.
 func TestLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := lease.Lease{Life: time.Minute, Now: time.Now}
+		l := leasePeriod{Life: time.Minute, Now: time.Now}
 		if l.Good() {
 			t.Error("good before it was ever renewed")
 		}

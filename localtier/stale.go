@@ -13,7 +13,6 @@ import (
 	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/localtier/internal/lease"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -24,7 +23,7 @@ import (
 type rollbackGuard struct {
 	*shardenv.Env
 	shard interface{ chainRow() catalog.ChainRow }
-	lease *lease.Lease
+	lease *leasePeriod
 
 	unconfirmed atomic.Bool // the witness must advance before the next upload
 	lapsed      atomic.Bool // the lease expired since the witness was last checked

@@ -11,7 +11,7 @@ import (
 // gapFlags starts a gap frame's payload. No batch has this bit.
 const gapFlags = 1 << 7
 
-// Gap replaces consecutive rows of a stream that were cleaned from a compacted topic. They still
+// Gap replaces consecutive rows of a stream that were erased or cleaned from a topic. They still
 // count in the tallies of their chunk and ref, which tells them apart from lost rows.
 //
 // A gap does not record which of its seqs belong to other streams, and its RowSum may include that
@@ -58,6 +58,12 @@ func (g *Gap) Cut(from, to Seq) Gap {
 
 // Gap decodes a frame of KindGap.
 func (f *Frame) Gap() (stream []byte, _ Gap, _ error) { return decodeGap(f.Payload) }
+
+// Span returns the first and last seq of a batch or gap, without decoding its rows.
+func (f *Frame) Span() (first, last Seq, err error) {
+	_, first, last, err = spanOf(f.Payload)
+	return first, last, err
+}
 
 func isGap(payload []byte) bool { return len(payload) > 0 && payload[0] == gapFlags }
 
@@ -213,7 +219,9 @@ func (c *cleaner) addGap(g *Gap) {
 	if next >= 0 {
 		next += int64(c.open.Rows)
 	}
-	if c.open.Rows == 0 || g.Offset != next {
+	// Without offsets, only its seqs say which rows a gap has, so it must not span those of other streams.
+	skipsSeqs := g.Offset < 0 && g.First != c.open.Last+1
+	if c.open.Rows == 0 || g.Offset != next || skipsSeqs {
 		c.closeGap()
 		c.open.Offset = g.Offset
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/journal"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
@@ -67,6 +68,7 @@ type Reader interface {
 	ShardScanner
 	Check(ctx context.Context, stream string, tok segment.Token) error
 	CheckShard(ctx context.Context, shard segment.Shard, tok segment.Token) error
+	Erasures() *erasure.Cache
 }
 
 // Trimmer is the part of streamops.Manager.Trimmer that deletes rows.

@@ -24,6 +24,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -365,3 +366,5 @@ func (stateless) UpdateState(context.Context, ...catalog.StateChange) ([]catalog
 }
 
 func (*writer) Capacity() localtier.Capacity { return localtier.Capacity{Speed: 1 << 30} }
+
+func (*bucket) Erasures() *erasure.Cache { return erasure.None() }

@@ -54,7 +54,7 @@ func ReadState(ctx context.Context, state catalog.StateStore) (Level, error) {
 
 // Of returns the level that a journal's state records require.
 func Of(state map[string][]byte) Level {
-	if _, ok := state[statetable.RebuildAfter06]; ok || hasIdleRule(state) {
+	if _, ok := state[statetable.RebuildAfter06]; ok || hasIdleRule(state) || hasErasure(state) {
 		return Release07
 	}
 	if _, ok := state[statetable.RebuildAfter05]; ok {
@@ -99,4 +99,14 @@ func hasImport(state map[string][]byte) bool {
 func hasIdleRule(state map[string][]byte) bool {
 	var rules catalog.PrefixRules
 	return json.Unmarshal(state[catalog.PrefixRulesKey], &rules) == nil && rules.HasIdle()
+}
+
+// hasErasure reports whether there is an erasure or a receipt. It can reach the journal before the record of Release07.
+func hasErasure(state map[string][]byte) bool {
+	for key := range state {
+		if strings.HasPrefix(key, statetable.Erasure) {
+			return true
+		}
+	}
+	return false
 }

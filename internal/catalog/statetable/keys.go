@@ -16,6 +16,7 @@ const (
 	Cursors      = "cursors/"
 	Deleted      = "deleted/"
 	Drain        = "drain/"
+	Erasure      = "erasure/"
 	Expiry       = "expiry/"
 	Forgotten    = "forgotten/"
 	Generation   = catalog.GenerationKey
@@ -136,6 +137,7 @@ var Families = []Family{
 	{Cursors, Journaled},
 	{Deleted, Journaled},
 	{Drain, Transient},
+	{Erasure, Journaled},
 	{Expiry, Transient},
 	{Forgotten, Journaled},
 	{Generation, Recreated},

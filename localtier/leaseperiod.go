@@ -1,15 +1,15 @@
-package lease
+package localtier
 
 import (
 	"sync/atomic"
 	"time"
 )
 
-// Lease is this process's view of its lease. It is on the careful side: counted
+// leasePeriod is this process's view of its lease. It is on the careful side: counted
 // from before the call that renewed it, and over as soon as the monotonic clock or
 // the wall clock says so (a suspended machine stops the first, an operator turns
 // back the second).
-type Lease struct {
+type leasePeriod struct {
 	Life time.Duration
 	Now  func() time.Time
 
@@ -17,7 +17,7 @@ type Lease struct {
 }
 
 // Extend only ever moves the end forward.
-func (l *Lease) Extend(asked time.Time) {
+func (l *leasePeriod) Extend(asked time.Time) {
 	for {
 		have := l.renewed.Load()
 		alreadyLater := have != nil && !asked.After(*have)
@@ -28,7 +28,7 @@ func (l *Lease) Extend(asked time.Time) {
 }
 
 // End returns when the lease expires.
-func (l *Lease) End() time.Time {
+func (l *leasePeriod) End() time.Time {
 	if renewed := l.renewed.Load(); renewed != nil {
 		return renewed.Add(l.Life)
 	}
@@ -36,16 +36,16 @@ func (l *Lease) End() time.Time {
 }
 
 // Good reports whether the lease is valid now.
-func (l *Lease) Good() bool { return l.GoodAt(l.Now()) }
+func (l *leasePeriod) Good() bool { return l.GoodAt(l.Now()) }
 
 // GoodAt reports whether the lease is valid at a time.
-func (l *Lease) GoodAt(now time.Time) bool {
+func (l *leasePeriod) GoodAt(now time.Time) bool {
 	end := l.End()
 	return now.Before(end) && now.Round(0).Before(end.Round(0))
 }
 
 // Restart counts the lease from a time, even if that moves its end back.
-func (l *Lease) Restart(from time.Time) { l.renewed.Store(&from) }
+func (l *leasePeriod) Restart(from time.Time) { l.renewed.Store(&from) }
 
 // Expire ends the lease at once.
-func (l *Lease) Expire() { l.renewed.Store(nil) }
+func (l *leasePeriod) Expire() { l.renewed.Store(nil) }
