@@ -84,13 +84,19 @@ func (r *Recording) store(ctx context.Context, rows []catalog.AuditRow, write fu
 
 func (s *Session) eventRow(o Outcome) catalog.AuditRow {
 	row := catalog.AuditRow{Kind: o.Kind, Subject: o.Subject, Detail: o.Detail}
-	switch token := s.token.Load(); {
-	case token != nil:
-		row.Detail += " by token " + token.Name()
-	case s.IsPrincipal():
-		row.Detail += " by " + loggedName(s.caller.Principal.Name)
-	case s.opts.LocalUser != "":
-		row.Detail += " by " + s.opts.LocalUser
+	if who := s.requester(); who != "" {
+		row.Detail += " by " + who
 	}
 	return row
+}
+
+// requester names the caller in events and receipts. It is empty if the caller is anonymous.
+func (s *Session) requester() string {
+	switch token := s.token.Load(); {
+	case token != nil:
+		return "token " + token.Name()
+	case s.IsPrincipal():
+		return loggedName(s.caller.Principal.Name)
+	}
+	return s.opts.LocalUser
 }

@@ -1,0 +1,175 @@
+package erasure
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/statetable"
+)
+
+const (
+	receiptKeys  = statetable.Erasure + "receipts/"
+	progressKeys = statetable.Erasure + "pending/"
+	targetKeys   = statetable.Erasure + "targets/"
+	// repeatKeys map the hash of a request with a reference to the ID of its newest receipt.
+	repeatKeys = statetable.Erasure + "repeats/"
+
+	// idTime starts an ID, so that IDs sort by time.
+	idTime = "20060102T150405Z"
+
+	// MaxReference is the longest reference, in bytes.
+	MaxReference = 200
+)
+
+// Kind is the request that a receipt is for.
+type Kind string
+
+// The kinds of receipts.
+const (
+	KindErase Kind = "erase"
+	KindPurge Kind = "purge"
+	KindTrim  Kind = "trim"
+	KindTopic Kind = "topic-delete"
+)
+
+// State is whether the auditor has found the buckets free of a receipt's rows.
+type State string
+
+// The states of a receipt.
+const (
+	Pending  State = "pending"
+	Complete State = "complete"
+)
+
+// Reason is why a receipt is pending. Detail never names a stream.
+type Reason struct {
+	Code   string `json:"code"`
+	Detail string `json:"detail"`
+}
+
+// ReasonUnchecked is the code of a receipt that no auditor has checked since its last request.
+const ReasonUnchecked = "unchecked"
+
+// Receipt records an erasure or a purge. It names no stream, and nothing that was searched for.
+type Receipt struct {
+	ID          string `json:"id"`
+	Reference   string `json:"reference,omitempty"`
+	RequestedBy string `json:"requested_by,omitempty"`
+	Kind        Kind   `json:"kind"`
+	State       State  `json:"state"`
+
+	Rows          uint64 `json:"rows"`
+	Superseded    uint64 `json:"superseded,omitempty"`
+	Unchecked     uint64 `json:"unchecked,omitempty"`
+	RowsEstimated bool   `json:"rows_estimated,omitempty"`
+	Streams       int    `json:"streams"`
+
+	Requested time.Time `json:"requested_at"`
+	Deadline  time.Time `json:"deadline"`
+	Checked   time.Time `json:"checked_at,omitzero"`
+	Completed time.Time `json:"completed_at,omitzero"`
+
+	Reasons []Reason `json:"reasons,omitempty"`
+	Buckets []string `json:"buckets,omitempty"`
+	Caveats []string `json:"caveats,omitempty"`
+
+	// Selection is the SelectionOf the request. It is never shown, nor are the fields after it.
+	Selection uint64 `json:"selection,omitempty"`
+	// Unfinished means that the delete of a purge has begun, but is not known to have ended.
+	Unfinished bool `json:"unfinished,omitempty"`
+	// Accepted means that it waits only for versioning that the operator has accepted. It is then
+	// never overdue, and is pruned like a complete receipt.
+	Accepted bool `json:"accepted,omitempty"`
+}
+
+// Totals counts the receipts that are not complete.
+type Totals struct {
+	Pending int `json:"pending"`
+	Overdue int `json:"overdue"`
+}
+
+// Overdue reports whether the receipt should have been complete by now.
+func (r *Receipt) Overdue(now time.Time) bool {
+	return r.State == Pending && !r.Accepted && now.After(r.Deadline)
+}
+
+// SelectionOf identifies what a request selects, without its names.
+func SelectionOf(kind string, names ...string) uint64 {
+	var text []byte
+	for _, part := range append([]string{kind}, names...) {
+		text = append(binary.AppendUvarint(text, uint64(len(part))), part...)
+	}
+	return xxhash.Sum64(text)
+}
+
+// repeatKey is the same for the requests that continue each other.
+func (r *Receipt) repeatKey() string {
+	return fmt.Sprintf("%s%016x%016x", repeatKeys, r.Selection, SelectionOf(string(r.Kind), r.Reference, r.RequestedBy))
+}
+
+// CheckReference accepts the empty reference, and up to MaxReference bytes of printable UTF-8.
+func CheckReference(reference string) error {
+	if len(reference) > MaxReference {
+		return fmt.Errorf("%w: the reference has %d bytes; use at most %d", catalog.ErrInvalid, len(reference), MaxReference)
+	}
+	unprintable := func(r rune) bool { return !unicode.IsPrint(r) }
+	if !utf8.ValidString(reference) || strings.ContainsFunc(reference, unprintable) {
+		return fmt.Errorf("%w: the reference must be printable UTF-8 on one line, such as a ticket number", catalog.ErrInvalid)
+	}
+	return nil
+}
+
+// isID reports whether a text has the form of a whole ID.
+func isID(text string) bool {
+	stamp, random, _ := strings.Cut(text, "-")
+	_, err := time.Parse(idTime, stamp)
+	return err == nil && random != ""
+}
+
+// Find returns the receipt with an ID, or else all with that reference, newest first.
+func Find(ctx context.Context, state catalog.StateStore, idOrReference string) ([]Receipt, error) {
+	if idOrReference == "" {
+		return nil, nil
+	}
+	if isID(idOrReference) {
+		var r Receipt
+		version, err := statetable.Load(ctx, state, receiptKeys+idOrReference, &r)
+		if err != nil {
+			return nil, err
+		}
+		if version != 0 {
+			return []Receipt{r}, nil
+		}
+	}
+	all, err := Receipts(ctx, state)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(all, func(r Receipt) bool { return r.Reference != idOrReference }), nil
+}
+
+// Receipts returns every receipt, newest first.
+func Receipts(ctx context.Context, state catalog.StateStore) ([]Receipt, error) {
+	records, err := catalog.AllState(ctx, state, receiptKeys)
+	if err != nil {
+		return nil, fmt.Errorf("list the receipts: %w", err)
+	}
+	all := make([]Receipt, len(records))
+	for i := range records {
+		if err := statetable.Decode(records[i], &all[i]); err != nil {
+			return nil, err
+		}
+	}
+	// An ID has only whole seconds.
+	slices.SortStableFunc(all, func(a, b Receipt) int { return b.Requested.Compare(a.Requested) })
+	return all, nil
+}
