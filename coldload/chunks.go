@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/bucket/objread"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -25,6 +26,8 @@ type piece struct {
 	alone bool
 	// sparse is set if the chunk decodes to its sparse frames; see leaveSparse.
 	sparse bool
+	// erased is set by WatchedFrames if the ref has erased rows.
+	erased *erasure.Seqs
 }
 
 // first and last bound the ref's rows in the chunk.

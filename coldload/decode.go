@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -13,6 +14,8 @@ type span struct {
 	ref    *catalog.Ref
 	whole  bool // the read began at or before the ref's first row
 	gaps   bool // the current chunk has cleaned rows
+	erased erasure.Seqs
+	hidden erasure.Filter // of erased
 	rows   uint64
 	sum    uint64
 	last   segment.Seq
@@ -20,8 +23,8 @@ type span struct {
 	frames []byte        // scratch for one sparse frame
 }
 
-func (s *span) begin(ref *catalog.Ref, next segment.Seq) {
-	*s = span{ref: ref, whole: next <= ref.First, batch: s.batch, frames: s.frames}
+func (s *span) begin(ref *catalog.Ref, next segment.Seq, erased erasure.Seqs) {
+	*s = span{ref: ref, whole: next <= ref.First, erased: erased, hidden: erased.Filter(), batch: s.batch, frames: s.frames}
 }
 
 // deliver yields the rows of one decoded chunk that lie in the span and between
@@ -51,7 +54,7 @@ func (s *span) deliver(raw []byte, next, to segment.Seq, yield func(Row) bool) (
 			if row.Seq < next {
 				continue
 			}
-			if row.Seq > to || !yield(Row{Epoch: s.ref.Epoch, Row: *row}) {
+			if row.Seq > to || !s.hidden.Has(row.Seq) && !yield(Row{Epoch: s.ref.Epoch, Row: *row}) {
 				return next, false, nil
 			}
 			next = row.Seq + 1

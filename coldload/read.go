@@ -123,6 +123,7 @@ type reading struct {
 	publishedOnly bool
 
 	plan    planned // the rows of its refs are being delivered
+	erased  erasedRows
 	stuck   replans
 	buffers buffers
 	watcher *records.Watcher // may be nil
@@ -151,7 +152,7 @@ func (rd *reading) run(ctx context.Context) error {
 		if rd.next.Less(p.LiveFrom) {
 			rd.next = p.LiveFrom
 		}
-		rd.plan = p
+		rd.plan, rd.erased = p, erasedRows{}
 		err = rd.page(ctx, p.Refs)
 		switch {
 		case rd.over:
@@ -204,9 +205,9 @@ func (rd *reading) startMoved(err error) bool {
 // clockEvery is how many rows are yielded between two checks of a plan's age.
 const clockEvery = 32
 
-// revalidate checks an expired plan for trims before the row at next is yielded, and extends
+// revalidate checks an expired plan for trims and erasures before the row at next is yielded, and extends
 // it. Its refs stay in use: their bytes are immutable, and a deleted object fails its GET.
-func (rd *reading) revalidate(ctx context.Context, next segment.Pos) error {
+func (rd *reading) revalidate(ctx context.Context, ref *catalog.Ref, next segment.Pos) error {
 	if !rd.reader.cfg.Clock().After(rd.plan.expires) {
 		return nil
 	}
@@ -224,6 +225,9 @@ func (rd *reading) revalidate(ctx context.Context, next segment.Pos) error {
 		if epoch > next.Epoch && epoch <= rd.plan.Refs[len(rd.plan.Refs)-1].Epoch && rd.plan.LiveIn(epoch).Less(cut) {
 			return errRefsChanged
 		}
+	}
+	if err := rd.renewErased(ctx, ref); err != nil {
+		return err
 	}
 	// Counted from the response, so that a slow catalog cannot stall the read.
 	rd.plan.expires = rd.reader.cfg.Clock().Add(p.TTL)
@@ -332,7 +336,10 @@ func (rd *reading) deliver(ctx context.Context, sp *span, pc *piece, raw []byte)
 	}
 	next, to := rd.bounds(pc.ref.Epoch)
 	if sp.ref != pc.ref {
-		sp.begin(pc.ref, next)
+		if err := rd.loadErased(ctx, pc.ref); err != nil {
+			return err
+		}
+		sp.begin(pc.ref, next, rd.erased.Seqs)
 	}
 	if sp.gaps = pc.sparse || pc.chunk.Codec.HasGaps(); pc.alone {
 		sp.whole = false
@@ -347,7 +354,7 @@ func (rd *reading) deliver(ctx context.Context, sp *span, pc *piece, raw []byte)
 			return true
 		}
 		if rows++; rows%clockEvery == 1 || rd.takesBatch() {
-			if stale = rd.revalidate(ctx, r.Pos()); stale != nil {
+			if stale = rd.revalidate(ctx, pc.ref, r.Pos()); stale != nil {
 				return false
 			}
 		}
@@ -359,7 +366,8 @@ func (rd *reading) deliver(ctx context.Context, sp *span, pc *piece, raw []byte)
 		return err
 	}
 	// A limit that was derived from a count of rows is not reached if some are cleaned.
-	if rd.left == 0 || rd.paged && sp.gaps && (!on || pc.last() >= to) {
+	hasGaps := sp.gaps || sp.erased.Overlaps(pc.first(), pc.last())
+	if rd.left == 0 || rd.paged && hasGaps && (!on || pc.last() >= to) {
 		rd.keepPage(pc, raw, isFirst)
 	}
 	if rd.over = !on; rd.over || !pc.ends {

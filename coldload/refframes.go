@@ -20,6 +20,7 @@ const frameGetBytes = 16 << 20
 var frameBodies = sync.Pool{New: func() any { return new([leastShare]byte) }}
 
 // RefFrames returns the verified frames of refs that have one chunk each, including trimmed rows.
+// Erased rows are gaps.
 // Consecutive refs that are close together in one object share a GET, whatever their streams. The
 // caller may keep the frames. After an error, those of the refs that could not be read are nil.
 func (r *Reader) RefFrames(ctx context.Context, refs []*catalog.Ref) ([][]byte, error) {
@@ -35,11 +36,18 @@ func (r *Reader) WatchedFrames(ctx context.Context, refs []*catalog.Ref, watcher
 			return frames, fmt.Errorf("%w: the ref of stream %q at %s is not one stored chunk; use Rows", segment.ErrInvalid, ref.Stream, ref.FirstPos())
 		}
 		pieces[i] = piece{ref: ref, chunk: chunkOf(ref), holds: &holds{ref.Rows, ref.RowSum}}
+		erased, err := r.cfg.Erasures.OfRef(ctx, ref)
+		if err != nil {
+			return frames, err
+		}
+		if erased.Overlaps(ref.First, ref.Last) {
+			pieces[i].erased = new(erased)
+		}
 		pieces[i].leavePacked()
 		if watcher.WholeSparse {
 			pieces[i].leaveSparse()
 		}
-		if watcher.Decoders != nil && staysCompressed(ref) {
+		if watcher.Decoders != nil && pieces[i].staysCompressed() {
 			pieces[i].chunk.Codec, pieces[i].chunk.Raw = segment.CodecNone, ref.Stored
 		}
 	}
@@ -79,7 +87,7 @@ func (r *Reader) groupFrames(ctx context.Context, g *group, frames [][]byte, dec
 		for i := 0; i < len(g.pieces) && err == nil; i++ {
 			p := &g.pieces[i]
 			stored := g.storedIn(body, p)
-			if decoders != nil && staysCompressed(p.ref) {
+			if decoders != nil && p.staysCompressed() {
 				decoders[i], err = p.decoder(stored)
 				continue
 			}
@@ -92,8 +100,8 @@ func (r *Reader) groupFrames(ctx context.Context, g *group, frames [][]byte, dec
 	})
 }
 
-func staysCompressed(ref *catalog.Ref) bool {
-	return ref.Codec == segment.CodecZstd && records.StaysCompressed(ref.Stored, ref.Raw)
+func (p *piece) staysCompressed() bool {
+	return p.erased == nil && p.ref.Codec == segment.CodecZstd && records.StaysCompressed(p.ref.Stored, p.ref.Raw)
 }
 
 // decoder verifies the checksums at once, so that a damaged chunk is read from the next bucket.
@@ -115,6 +123,9 @@ func (p *piece) frames(dst, stored []byte) ([]byte, error) {
 	}
 	if err == nil && p.ref.Bytes != p.ref.Raw {
 		raw, _, err = segment.CutRows(raw, p.ref.First, p.ref.Last)
+	}
+	if err == nil && p.erased != nil {
+		raw, err = p.erased.Apply(nil, raw, p.ref.First, p.ref.Last)
 	}
 	if err != nil {
 		return nil, &badChunk{ref: p.ref, offset: p.chunk.Offset, err: err}

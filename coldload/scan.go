@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/recovery/witness"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/internal/streams/selection"
 	"github.com/strandline/strandline/objstore"
@@ -94,6 +95,8 @@ type scan struct {
 	progress     *selection.Progress // nil if the rows must be in seq order
 
 	trims   catalog.Trims
+	mask    *erasure.Mask
+	hasMask bool // it expires with trims
 	ttl     time.Duration
 	expires time.Time // of trims and of the watermark
 	renewed bool      // the plan has expired at least once
@@ -263,7 +266,7 @@ func (sc *scan) readTTL(ctx context.Context) error {
 		return err
 	}
 	clear(sc.trims)
-	sc.ttl, sc.renewed = settings.PlanTTL(now), false
+	sc.ttl, sc.renewed, sc.hasMask = settings.PlanTTL(now), false, false
 	sc.expires = sc.reader.cfg.Clock().Add(sc.ttl)
 	return nil
 }
@@ -279,7 +282,7 @@ func (sc *scan) loadTrims(ctx context.Context, streams []string) error {
 			return err
 		}
 		clear(sc.trims)
-		sc.renewed = true
+		sc.renewed, sc.hasMask = true, false
 	}
 	if err := sc.lookUpTrims(ctx, streams); err != nil {
 		return fmt.Errorf("scan chain %s: %w", sc.chain, err)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -40,6 +41,7 @@ type yielding struct {
 	// Of the last row's stream.
 	stream   string
 	live     segment.Seq
+	erased   erasure.Filter
 	reserved bool
 }
 
@@ -98,11 +100,14 @@ func (y *yielding) offer(ctx context.Context, r *ShardRow) error {
 	y.offered++
 	if r.Stream != y.stream {
 		y.stream, y.live, y.reserved = r.Stream, sc.trims[r.Stream], strings.HasPrefix(r.Stream, "~")
+		if sc.mask != nil {
+			y.erased = sc.mask.Of(r.Stream).Filter()
+		}
 	}
 	if !y.st.byChunk && sc.next < r.Seq {
 		y.pass(r.Seq)
 	}
-	if r.Seq < y.live || y.reserved || !sc.times.contains(r.Time) {
+	if r.Seq < y.live || y.reserved || sc.mask != nil && y.erased.Has(r.Seq) || !sc.times.contains(r.Time) {
 		return nil
 	}
 	if sc.loss != nil {
@@ -127,11 +132,14 @@ func (y *yielding) offer(ctx context.Context, r *ShardRow) error {
 	return nil
 }
 
-// refreshTrims loads the trims before a window's first row, and again once they have expired.
+// refreshTrims loads the trims and erasures before a window's first row, and again once they have expired.
 func (y *yielding) refreshTrims(ctx context.Context) error {
 	if y.offered > 0 && !y.expired() {
 		return nil
 	}
 	y.stream = ""
-	return y.loadTrims(ctx, y.streams)
+	if err := y.loadTrims(ctx, y.streams); err != nil {
+		return err
+	}
+	return y.loadMask(ctx)
 }

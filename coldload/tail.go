@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/mirror"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -45,6 +46,7 @@ type tailSearch struct {
 	want   int
 	gaps   *records.Watcher // nil unless cleaned rows count
 
+	erased  erasure.Seqs // in the epoch of the ref that is being searched
 	started bool
 	last    segment.Pos // the highest position not searched yet
 	start   segment.Pos
@@ -116,7 +118,10 @@ func (s *tailSearch) searchPlan(ctx context.Context, p *catalog.Plan) error {
 }
 
 // searchRef counts the wanted rows of a ref, none of which is before floor.
-func (s *tailSearch) searchRef(ctx context.Context, ref *catalog.Ref, floor segment.Pos) error {
+func (s *tailSearch) searchRef(ctx context.Context, ref *catalog.Ref, floor segment.Pos) (err error) {
+	if s.erased, err = s.reader.cfg.Erasures.OfRef(ctx, ref); err != nil {
+		return err
+	}
 	floor, s.last = later(floor, ref.FirstPos()), segment.Pos{Epoch: ref.Epoch, Seq: min(s.last.Seq, ref.Last)}
 	if whole := chunkOf(ref); s.countUnread(&whole, floor.Seq) {
 		return nil
@@ -148,7 +153,7 @@ func (s *tailSearch) countUnread(c *segment.Chunk, floor segment.Seq) bool {
 	switch {
 	case missing == 0 || first > last || !times.overlaps(c.MinTime, c.MaxTime):
 		return true
-	case c.Codec.HasGaps() && s.gaps == nil:
+	case s.gaps == nil && (c.Codec.HasGaps() || s.erased.Overlaps(first, last)):
 		return false
 	case uint64(c.Last-c.First)+1 == c.Rows && times.covers(c.MinTime, c.MaxTime): // consecutive seqs
 		rows = min(missing, uint64(last-first)+1)

@@ -63,6 +63,8 @@ func (s *span) deliverWatched(w *records.Watcher, raw []byte, next, to segment.S
 		case !s.whole && last < min(next, s.ref.Last): // an earlier page had it, and no tally needs it
 		case w.Gap:
 			next, more, err = s.deliverGap(w, &f, next, to, yield)
+		case s.erased.Overlaps(first, last):
+			next, more, err = s.deliverErased(w, raw[:n], next, to, yield)
 		case w.Data != nil && last < next, w.TakesBatch() && first >= next:
 			next, more, err = s.deliverWhole(raw[:n], next, yield)
 		case w.Sparse:

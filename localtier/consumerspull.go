@@ -24,7 +24,7 @@ const pullBytes = 16 << 20
 // First from the bucket, acknowledge them, and pull again. Rows of reserved streams are
 // left out; acknowledge past them with any later row.
 //
-// Trimmed and deleted rows are left out too, if Options.Catalog is a catalog.Catalog, as
+// Trimmed, deleted and erased rows are left out too, if Options.Catalog is a catalog.Catalog, as
 // every catalog.Catalog is. If nothing else follows the cursor, Pull moves the cursor past
 // them: the consumer has no row to acknowledge, and would block retention. The same goes for
 // the holes of an import.
@@ -97,7 +97,7 @@ func (s *shardLog) pullLive(ctx context.Context, cursor segment.Seq, limit int) 
 	return live, last, nil
 }
 
-// dropTrimmed removes trimmed rows. Any process may trim, so only the catalog knows them.
+// dropTrimmed removes trimmed and erased rows. Any process may trim, so only the catalog knows them.
 func (s *shardLog) dropTrimmed(ctx context.Context, trims catalog.Trims, rows []ShardRow) ([]ShardRow, error) {
 	names := make([]string, len(rows))
 	for i := range rows {
@@ -106,7 +106,11 @@ func (s *shardLog) dropTrimmed(ctx context.Context, trims catalog.Trims, rows []
 	if err := forgotten.LoadTrims(ctx, trims, s.catalog, segment.Pos{Epoch: s.chain.Epoch, Seq: rows[0].Seq}, names); err != nil {
 		return nil, fmt.Errorf("pull from chain %s: %w", s.chain, err)
 	}
-	return slices.DeleteFunc(rows, func(r ShardRow) bool { return r.Seq < trims[r.Stream] }), nil
+	mask, err := s.limits.erasures.Mask(ctx, s.chain)
+	if err != nil {
+		return nil, fmt.Errorf("pull from chain %s: %w", s.chain, err)
+	}
+	return slices.DeleteFunc(rows, func(r ShardRow) bool { return r.Seq < trims[r.Stream] || mask.Has(r.Stream, r.Seq) }), nil
 }
 
 // pull collects rows from a seq on.

@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -64,6 +65,12 @@ func (w *Writer) evict(ctx context.Context, done map[segment.Shard]evictState) e
 		state.hydrated, _ = s.hydrator.hydrated.read()
 		if s.cfg.HydrateAll {
 			state.deletedEnd = max(deletedEnd[row.Shard], row.WatermarkSeq+1)
+			mask, err := s.limits.erasures.Mask(ctx, s.chain)
+			if err != nil {
+				errs = append(errs, fmt.Errorf("shard %d: %w", row.Shard, err))
+				continue
+			}
+			state.deletedEnd = max(state.deletedEnd, mask.Last()+1)
 			if s.mayBeCleaned(ctx) {
 				state.deletedEnd = math.MaxUint64
 			}
@@ -81,8 +88,12 @@ func (w *Writer) evict(ctx context.Context, done map[segment.Shard]evictState) e
 	return errors.Join(errs...)
 }
 
-// mayBeCleaned reports whether the bucket may lack rows of compacted topics that the disk still has.
+// mayBeCleaned reports whether the bucket may lack rows that the disk still has, and that nothing else
+// hides: those of compacted topics, and erased ones whose positions are no longer stored.
 func (s *shardLog) mayBeCleaned(ctx context.Context) bool {
+	if head, err := erasure.LoadHead(ctx, s.catalog); err != nil || !head.Dropped.IsZero() {
+		return true
+	}
 	if s.limits.topics.Prefix().Get() == "" {
 		return false
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/internal/recovery/witness"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/localtier/internal/ackrecord"
 	"github.com/strandline/strandline/localtier/internal/marks"
 	"github.com/strandline/strandline/localtier/internal/mirroring"
@@ -139,6 +140,8 @@ type limits struct {
 
 	heartbeats *lostcommits.Heartbeats // a static writer sends them only with mirroring
 
+	erasures *erasure.Cache
+
 	topics  *partitions.Topics
 	windows *producers.Shared
 	indexes *indexBudget
@@ -153,7 +156,7 @@ func newLimits(o Options) *limits {
 	if c.SharedWindow <= sealing.ShortWindow {
 		l.uploads.queuedFrom = smallSlot // appends wait for the compression of these
 	}
-	l.latency = o.latency
+	l.latency, l.erasures = o.latency, erasure.NewCache(o.Catalog)
 	// A round keeps up with the requests of about two processors. A few shards lose more by waiting
 	// for each other than they save, so up to four never do.
 	l.rounds = cmp.Or(c.WAL.Rounds, wal.NewRounds(max(4, runtime.GOMAXPROCS(0)/2)))

@@ -22,6 +22,7 @@ import (
 	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/internal/server/isolation"
 	"github.com/strandline/strandline/internal/server/memlimit"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
 )
@@ -82,15 +83,16 @@ func (o Options) heap() memlimit.Heap { return cmp.Or(o.Heap, memlimit.Current()
 
 // Broker serves one process. It is safe for concurrent use.
 type Broker struct {
-	role    Role
-	opts    Options
-	parts   Parts
-	catalog catalog.Catalog
-	reader  Reader
-	mirror  *mirror.Source
-	trimmer Trimmer // nil if the process changes nothing
-	streams *streamops.Manager
-	peers   *peers // nil without Options.Remote
+	role     Role
+	opts     Options
+	parts    Parts
+	catalog  catalog.Catalog
+	reader   Reader
+	erasures *erasure.Cache // that of reader, if there is one
+	mirror   *mirror.Source
+	trimmer  Trimmer // nil if the process changes nothing
+	streams  *streamops.Manager
+	peers    *peers // nil without Options.Remote
 
 	inspector Inspector
 	events    catalog.Catalog
@@ -174,6 +176,8 @@ func (p Parts) New(role Role, o Options) *Broker {
 	}
 	b := &Broker{role: role, opts: o, parts: p, catalog: p.Catalog, reader: p.Reader, trimmer: p.Trimmer, streams: p.Streams, reads: memlimit.NewSlots(maxReads, access.Reads)}
 	b.watchers.byLog, b.feeds.catalog = map[watched]*watcher{}, p.Catalog
+	b.erasures = p.erasures()
+	b.feeds.erasures = b.erasures
 	b.watchers.pace, b.feeds.pace = &b.pace, &b.pace
 	b.inspector, b.events, b.mirror = p.Inspector, p.Events, mirror.NewSource(p.Catalog, p.Classes)
 	b.tips.catalog, b.tips.every = p.Catalog, o.FollowPoll

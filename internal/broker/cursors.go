@@ -218,10 +218,10 @@ func (e *epoch) termsOf(ctx context.Context, stream string) func(segment.Epoch) 
 }
 
 // AckCursor advances a cursor past a row, and returns the cursor's next position. The cursor then
-// also passes any aborted rows or holes that end the stream or precede an open transaction.
+// also passes any aborted rows, erased rows or holes that end the stream or precede an open transaction.
 func (s *Session) AckCursor(ctx context.Context, id streamops.CursorID, row Position) (segment.Pos, error) {
 	next, err := s.ackRow(ctx, id, row)
-	if err == nil && (s.mayHaveTransactions(ctx, id.Stream) || s.mayHaveHoles(ctx, id.Stream)) {
+	if err == nil && (s.mayHaveTransactions(ctx, id.Stream) || s.mayHaveHoles(ctx, id.Stream) || s.hasErasedFrom(ctx, id.Stream, next)) {
 		s.skipTrailing(ctx, id)
 	}
 	return next, err

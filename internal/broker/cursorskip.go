@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
 )
@@ -29,6 +30,27 @@ func (b *Broker) mayHaveHoles(ctx context.Context, stream string) bool {
 	name, _, _ := prefix.Parse(stream)
 	imported, err := topic.HasImport(ctx, b.State(), name)
 	return err == nil && imported
+}
+
+// hasErasedFrom reports whether a stream has an erased row from a position on, and false if it cannot tell.
+func (e *epoch) hasErasedFrom(ctx context.Context, stream string, from segment.Pos) bool {
+	if stamp, err := e.erasures.Current(ctx); err != nil || stamp == (erasure.Stamp{}) {
+		return false
+	}
+	for ; from.Epoch <= e.number; from = (segment.Pos{Epoch: from.Epoch + 1}) {
+		shards, err := e.shardsIn(ctx, from.Epoch)
+		if err != nil {
+			return false
+		}
+		erased, err := e.erasures.Of(ctx, segment.Chain{Epoch: from.Epoch, Shard: segment.ShardOf(stream, shards)}, stream)
+		if err != nil {
+			return false
+		}
+		if _, _, found := erased.Next(from.Seq); found {
+			return true
+		}
+	}
+	return false
 }
 
 // skipTrailing moves a cursor as an empty pull would. It leaves errors for the next pull to report.

@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/server/memlimit"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -32,6 +33,7 @@ const (
 type feeds struct {
 	mu       sync.Mutex // also guards the mutable fields of each feed, page and load
 	catalog  catalog.Catalog
+	erasures *erasure.Cache
 	pace     *followPace
 	byKey    map[string]*feed
 	order    list.List // of loaded pages, oldest first

@@ -25,7 +25,7 @@ type chainTrims struct {
 	from      segment.Seq // streams is valid from this row on
 }
 
-// isLive reports whether no trim, delete or retention up to the given time affects a page.
+// isLive reports whether no trim, delete, erasure or retention up to the given time affects a page.
 func (f *feed) isLive(ctx context.Context, p *page, at time.Time) (bool, error) {
 	if len(p.rows) == 0 || f.checkedSince(p, at) {
 		return true, nil
@@ -43,6 +43,13 @@ func (f *feed) isLive(ctx context.Context, p *page, at time.Time) (bool, error) 
 	}
 	if t.loadedAt.Before(at) {
 		t.loadedAt, t.chains = time.Now(), map[segment.Chain]chainTrims{}
+	}
+	mask, err := f.cache.erasures.Mask(ctx, p.chain)
+	if err != nil {
+		return false, err
+	}
+	if slices.ContainsFunc(p.rows, func(r pageRow) bool { return mask.Has(r.stream, r.seq) }) {
+		return false, nil
 	}
 	if live, err := t.check(ctx, f.cache.catalog, p); !live {
 		return false, err

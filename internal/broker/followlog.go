@@ -51,7 +51,7 @@ func (f *follower) sendBefore(ctx context.Context, log Log, next segment.Seq) er
 			f.claim = new(log.token(max(f.sent.Seq, f.pos.Seq-1)))
 		}
 	}()
-	trims := trimFilter{catalog: f.catalog, strict: f.src.failsOnTrim(), fromStart: !f.hasPosition()}
+	trims := trimFilter{catalog: f.catalog, erasures: f.erasures, chain: log.chain, strict: f.src.failsOnTrim(), fromStart: !f.hasPosition()}
 	return f.sendIn(ctx, log.term, trims.apply(ctx, f.src.local(ctx, log, f.pos.Seq, next-1)))
 }
 

@@ -64,7 +64,7 @@ func (f *follower) sendMirrored(ctx context.Context, tail *mirrorTail) error {
 		}
 		f.pos = first
 	}
-	trims := trimFilter{catalog: f.catalog, strict: f.src.failsOnTrim()}
+	trims := trimFilter{catalog: f.catalog, erasures: f.erasures, chain: tail.chain, strict: f.src.failsOnTrim()}
 	if tail.liveAt.After(f.began) {
 		trims.liveAt = tail.liveAt
 	}

@@ -31,6 +31,17 @@ type Parts struct {
 	WriterOptions func(catalog.Topology) localtier.Options
 }
 
+// erasures returns the reader's cache, so that the disk and the bucket hide the same rows.
+func (p Parts) erasures() *erasure.Cache {
+	if p.Reader == nil {
+		return erasure.NewCache(p.Catalog)
+	}
+	return p.Reader.Erasures()
+}
+
+// Erasures returns the cache of the rows that reads omit.
+func (b *Broker) Erasures() *erasure.Cache { return b.erasures }
+
 // Writer is the part of a *localtier.Writer that the broker uses.
 type Writer interface {
 	AppendWith(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (localtier.Result, error)
@@ -68,7 +79,6 @@ type Reader interface {
 	ShardScanner
 	Check(ctx context.Context, stream string, tok segment.Token) error
 	CheckShard(ctx context.Context, shard segment.Shard, tok segment.Token) error
-	Erasures() *erasure.Cache
 }
 
 // Trimmer is the part of streamops.Manager.Trimmer that deletes rows.

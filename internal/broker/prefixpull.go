@@ -138,6 +138,9 @@ func (p *prefixPull) poll(ctx context.Context) (done bool, _ error) {
 	if err := p.checkMarks(ctx, c, held); err != nil {
 		return false, err
 	}
+	if err := p.dropErased(ctx); err != nil {
+		return false, err
+	}
 	p.matchQueues(ctx, c, held)
 	if err := p.storePassed(ctx, c, held); err != nil {
 		return false, err
@@ -199,6 +202,24 @@ func (p *prefixPull) checkMarks(ctx context.Context, c *streamops.PrefixCursor, 
 		return err
 	}
 	p.batch.Skipped = true
+	return nil
+}
+
+// dropErased discards the queues that would put an erased row into the batch. It checks the rows
+// themselves, because they may come from an owner that had not noticed the erasure yet.
+func (p *prefixPull) dropErased(ctx context.Context) error {
+	for _, q := range p.queues.inOrder() {
+		if q.drained() {
+			continue
+		}
+		mask, err := p.erasures.Mask(ctx, q.chain)
+		if err != nil {
+			return err
+		}
+		if q.hasErased(mask, p.Limit) {
+			p.queues.drop(q)
+		}
+	}
 	return nil
 }
 

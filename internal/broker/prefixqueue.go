@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
 )
@@ -199,6 +200,23 @@ func (q *prefixQueue) takePage(limit int) []Row {
 
 // drained reports whether the snapshot has no row left.
 func (q *prefixQueue) drained() bool { return len(q.seen.pages) == 0 }
+
+// hasErased reports whether a mask has any of the snapshot's first rows, up to a limit.
+func (q *prefixQueue) hasErased(mask *erasure.Mask, limit int) bool {
+	if mask.Last() < q.from.Next {
+		return false
+	}
+	for i := 0; i < len(q.seen.pages) && limit > 0; i++ {
+		rows := q.seen.pages[i].rows
+		for j := range min(limit, len(rows)) {
+			if mask.Has(rows[j].Stream, rows[j].Seq) {
+				return true
+			}
+		}
+		limit -= len(rows)
+	}
+	return false
+}
 
 // takeSkipped reports whether the queue has skipped rows since the last call.
 func (q *prefixQueue) takeSkipped() (skipped bool) {

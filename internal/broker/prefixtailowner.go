@@ -144,7 +144,7 @@ func (t *prefixTail) readDisk(ctx context.Context, log Log, end segment.Seq, liv
 		return nil
 	}
 	all := localShardRows(ctx, log.epoch.writer, t.chain, t.at.Next, end-1)
-	trims := trimFilter{catalog: t.catalog, liveAt: liveAt}
+	trims := trimFilter{catalog: t.catalog, erasures: t.erasures, chain: t.chain, liveAt: liveAt}
 	err := t.deliver(ctx, log.term, trims.apply(ctx, func(yield func(coldload.ShardRow, error) bool) {
 		for row, err := range all {
 			if (err != nil || t.selects(row.Stream)) && !yield(row, err) {

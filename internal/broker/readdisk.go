@@ -84,6 +84,9 @@ func (r *streamRead) diskStart(ctx context.Context) (segment.Pos, bool) {
 		return segment.Pos{}, false
 	}
 	first, next, err := log.Span(ctx)
+	if r.bounds.Watcher != nil { // only the bucket gives it gaps, and batches without the erased rows
+		first = max(first, r.erased.Last()+1)
+	}
 	return log.pos(max(first, 1)), err == nil && first < next
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -101,6 +102,7 @@ type ShardLog interface {
 // ShardScanner reads a shard from the bucket.
 type ShardScanner interface {
 	ScanWithin(ctx context.Context, chain segment.Chain, from segment.Seq, b coldload.Bounds) iter.Seq2[coldload.ShardRow, error]
+	Erasures() *erasure.Cache
 }
 
 // ShardSource reads a shard from the owner's disk and the bucket.
@@ -115,7 +117,7 @@ type ShardSource struct {
 
 // RowsWithin yields a chain's rows in order, each once, or ends with an error. It reads from the
 // disk what is still there, and the rest from the bucket. With from 0 it starts after the
-// watermark. Trimmed rows are omitted from both, so the result does not depend on the source.
+// watermark. Trimmed and erased rows are omitted from both, so the result does not depend on the source.
 func (src ShardSource) RowsWithin(ctx context.Context, chain segment.Chain, from segment.Seq, b coldload.Bounds) iter.Seq2[coldload.ShardRow, error] {
 	return func(yield func(coldload.ShardRow, error) bool) {
 		r := &shardRead{ShardSource: src, chain: chain, next: from, to: b.To.Seq, bounds: b, yield: bounded(b, yield)}
@@ -173,7 +175,7 @@ func (r *shardRead) run(ctx context.Context) error {
 }
 
 func (r *shardRead) readDisk(ctx context.Context) error {
-	trims := trimFilter{catalog: r.Catalog}
+	trims := trimFilter{catalog: r.Catalog, erasures: r.Cold.Erasures(), chain: r.chain}
 	for row, err := range trims.apply(ctx, localShardRows(ctx, r.Local, r.chain, r.next, r.to)) {
 		if err != nil {
 			return err

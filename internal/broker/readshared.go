@@ -50,8 +50,15 @@ func (r *streamRead) readShared(ctx context.Context, ref *catalog.Ref, start seg
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+	erased, err := r.erasures.OfRef(ctx, ref) // the entry may be older than an erasure
+	if err != nil {
+		return err
+	}
 	if err := r.deliver(func(yield func(coldload.Row, error) bool) {
-		for i := 0; i < len(entry.rows) && yield(entry.rows[i], nil); i++ {
+		for _, row := range entry.rows {
+			if !erased.Has(row.Seq) && !yield(row, nil) {
+				return
+			}
 		}
 	}); err != nil || r.done() {
 		return err

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/recovery/stranded"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/internal/streams/holes"
 	"github.com/strandline/strandline/localtier"
@@ -80,6 +81,9 @@ type streamRead struct {
 	// because rows appended since may be on the disk.
 	deleted error
 
+	// erased is the stream's erased rows in the writer's epoch. They were published before any plan of the read.
+	erased erasure.Seqs
+
 	publishedRows publishedSource
 	mirroredRows  mirroredSource
 }
@@ -130,6 +134,9 @@ func (r *streamRead) run(ctx context.Context) error {
 		return r.ifAbsent(nil)
 	}
 	end := r.localEnd(ctx)
+	if err := r.loadErased(ctx); err != nil {
+		return err
+	}
 	if r.Owns(r.ChainOf(r.stream)) {
 		r.mirroredRows = fromDisk
 	}
@@ -186,6 +193,14 @@ func (r *streamRead) run(ctx context.Context) error {
 		}
 	}
 	return errTooManyTurns
+}
+
+// loadErased prepares a read that may use the disk. The reader hides the bucket's rows itself.
+func (r *streamRead) loadErased(ctx context.Context) (err error) {
+	if r.writer != nil {
+		r.erased, err = r.erasures.Of(ctx, r.ChainOf(r.stream), r.stream)
+	}
+	return err
 }
 
 // localEnd returns the next seq of the stream's shard if this writer serves it, and otherwise 0.
@@ -345,12 +360,16 @@ func (r *streamRead) readDisk(ctx context.Context, trims *trimFilter) error {
 		last = to.Seq
 	}
 	row := Row{ShardRow: coldload.ShardRow{Stream: r.stream, Epoch: r.number}, Term: r.origin.termIn(r.number)}
+	erased := r.erased.Filter()
 	for stored, err := range r.localRows(ctx, first, last) {
 		if err != nil {
 			return err
 		}
 		// A row after a gap is stored among other streams' rows, which its holder should not retain.
 		row.Owned, row.Row = !r.borrow && row.Seq != 0 && stored.Seq == row.Seq+1, stored
+		if erased.Has(row.Seq) {
+			continue
+		}
 		if live, err := trims.isLive(ctx, &row.ShardRow); err != nil || live && !r.emit(&row) {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/segment"
 )
@@ -21,10 +22,14 @@ const (
 	trimBatchBytes = 256 << 10
 )
 
-// trimFilter applies trims and deletes to rows from a writer's files, which know nothing of them.
+// trimFilter applies trims, deletes and erasures to rows from a writer's files, which know nothing of them.
 type trimFilter struct {
 	catalog catalog.Catalog
-	// liveAt is a time at which none of the rows had been trimmed, or zero.
+	// erasures and chain are for apply, which omits an erased row even if strict is set.
+	erasures *erasure.Cache
+	chain    segment.Chain
+	// liveAt is a time at which none of the rows had been trimmed, or zero. For apply, they must
+	// have been unpublished then, which also rules out an erasure.
 	liveAt time.Time
 	// strict makes a trimmed row an error, as in a stream read. A shard read omits it.
 	strict bool
@@ -59,7 +64,7 @@ func (f *trimFilter) apply(ctx context.Context, rows iter.Seq2[coldload.ShardRow
 	}
 }
 
-// isLive is apply for the next row of a read of one stream, which needs no batches.
+// isLive is apply for the next row of a read of one stream, which needs no batches. The caller omits erased rows.
 func (f *trimFilter) isLive(ctx context.Context, row *coldload.ShardRow) (bool, error) {
 	if time.Since(f.liveAt) < TrimCheckEvery {
 		return true, nil
@@ -73,7 +78,18 @@ func (f *trimFilter) isLive(ctx context.Context, row *coldload.ShardRow) (bool, 
 
 // flush yields the live rows of a batch and reports whether the read continues.
 func (f *trimFilter) flush(ctx context.Context, batch []coldload.ShardRow, yield func(coldload.ShardRow, error) bool) bool {
+	if len(batch) == 0 {
+		return true
+	}
+	mask, err := f.erasures.Mask(ctx, f.chain)
+	if err != nil {
+		yield(coldload.ShardRow{}, err)
+		return false
+	}
 	for i, row := range batch {
+		if mask.Has(row.Stream, row.Seq) {
+			continue
+		}
 		live, err := f.checkFirst(ctx, batch[i:])
 		if err != nil {
 			yield(coldload.ShardRow{}, err)

@@ -101,7 +101,7 @@ func (p *readerPool) close(o *openRead) {
 func (r *partitionRead) readAhead(ctx context.Context) (err error) {
 	pool := &r.readers
 	o := pool.take(func(o *openRead) bool { return o.partition == r.open && o.offset == r.at.offset })
-	if o != nil && o.mark != r.mark {
+	if o != nil && !r.mayResume(ctx, o) {
 		pool.close(o)
 		o = nil
 	}
@@ -129,6 +129,13 @@ func (r *partitionRead) readAhead(ctx context.Context) (err error) {
 		pool.close(o)
 	}
 	return err
+}
+
+// mayResume reports whether an open read hides the same rows as a new one would. After an error it
+// reports false, and the new read fails.
+func (r *partitionRead) mayResume(ctx context.Context, o *openRead) bool {
+	erased, err := r.erasedSince(ctx, o.mark)
+	return err == nil && !erased && o.mark == r.mark
 }
 
 // openAhead opens a read of the rows that have left the writer's disk, or returns nil.

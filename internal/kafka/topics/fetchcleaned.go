@@ -88,3 +88,24 @@ func (s *Service) hideCleaned(ctx context.Context, trims catalog.Trims, partitio
 	}
 	return nil
 }
+
+// hideErased raises the trims of partitions past their erased rows, which the disk may still have.
+func (s *Service) hideErased(ctx context.Context, trims catalog.Trims, partitions []*partition) error {
+	for _, p := range partitions {
+		erased, err := s.broker.Erasures().Of(ctx, p.log.Chain(), p.stream)
+		if err != nil {
+			return err
+		}
+		trims[p.stream] = max(trims[p.stream], erased.Last()+1)
+	}
+	return nil
+}
+
+// erasedSince reports whether rows that were read under a mark may have been erased.
+func (s *Service) erasedSince(ctx context.Context, m forgetMark) (bool, error) {
+	stamp, err := s.broker.Erasures().Current(ctx)
+	if err != nil {
+		return false, err
+	}
+	return stamp != m.erasures, nil
+}

@@ -184,9 +184,13 @@ func (f *fetch) anyEnded(ctx context.Context, numbers []txn.Number) bool {
 	return f.refresh(ctx) != nil || slices.ContainsFunc(numbers, func(n txn.Number) bool { return f.ended(uint64(n)) })
 }
 
-// outdated reports whether a part must not use rows that were read under a mark.
+// outdated reports whether a part must not use rows that were read under a mark. It sees only the
+// erasures that the process has noticed, so the rows also need a lease or erasedSince.
 func (f *fetch) outdated(p *fetchPart, m forgetMark) bool {
-	return p.outcomes != nil && m != f.forgetMark()
+	if p.outcomes == nil {
+		return m.erasures != f.broker.Erasures().Cached()
+	}
+	return m != f.forgetMark()
 }
 
 func (p *fetchPart) result() Fetched {

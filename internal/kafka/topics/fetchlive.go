@@ -136,6 +136,9 @@ func (s *Service) loadLive(ctx context.Context, requests []*liveRequest) error {
 	if err := s.hideCleaned(ctx, trims, partitions); err != nil {
 		return err
 	}
+	if err := s.hideErased(ctx, trims, partitions); err != nil {
+		return err
+	}
 	for _, p := range partitions {
 		p.live.Store(&liveRows{max(trims[p.stream], starts[p.stream]), lease})
 	}

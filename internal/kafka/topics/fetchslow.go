@@ -102,11 +102,18 @@ func cloneRecord(r *topic.Record) (clone topic.Record) {
 // bufferedBytes is what a bufferedRecord takes besides its contents.
 const bufferedBytes = 160
 
-// collect moves a finished read's records to a fetch, unless they have been deleted meanwhile.
+// collect moves a finished read's records to a fetch, unless they have been deleted or erased meanwhile.
 // It reports false if the fetch must read by itself.
 func (b *backgroundRead) collect(ctx context.Context, p *fetchPart) (ok bool, _ error) {
 	if len(b.buffer) == 0 {
 		return b.err != nil && !isOffsetRange(b.err), b.err // an offset may have come into range
+	}
+	erased, err := b.erasedSince(ctx, b.mark)
+	if err != nil {
+		return true, err
+	}
+	if erased {
+		return false, nil
 	}
 	if live, err := b.IsLive(ctx, b.buffer[0].pos); err != nil || !live {
 		return err != nil, err

@@ -87,6 +87,10 @@ func (f *fetch) renewLeases(ctx context.Context, views []prefetchView) error {
 		requests[i] = catalog.PlanRequest{Stream: v.key.open.stream, From: v.chunks[0].from, To: v.chunks[n-1].from, Limit: n}
 	}
 	lease := f.broker.NewReadLease()
+	// A prefetch from before an erasure is then outdated, whatever its lease.
+	if _, err := f.broker.Erasures().Current(ctx); err != nil {
+		return err
+	}
 	plans, err := streambatch.PlanStreams(ctx, f.broker.Catalog(), requests)
 	if err != nil {
 		return err

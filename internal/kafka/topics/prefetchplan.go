@@ -86,6 +86,9 @@ func (d *sharedDownload) plan(ctx context.Context) error {
 	if d.disk, err = diskStart(ctx, d.log); err != nil || !due {
 		return err
 	}
+	if _, err := d.broker.Erasures().Current(ctx); err != nil { // otherwise the download could outdate its own mark
+		return err
+	}
 	d.lease, d.mark = d.broker.NewReadLease(), d.forgetMark()
 	return d.planStreams(ctx, requests, func(i int, plan *catalog.Plan) { d.extend(low[i], plan) })
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -161,14 +162,18 @@ func (s *Service) ended(transaction uint64) bool {
 	return s.broker.Outcomes().Cached().Of(txn.Number(transaction)) != txn.Open
 }
 
-// forgetMark changes when aborts are forgotten. Their rows then read as committed, so rows that were
-// read under another mark must be read again.
-type forgetMark uint64
+// forgetMark changes when rows are erased, and when aborts are forgotten, whose rows then read as
+// committed. Rows that were read under another mark must be read again.
+type forgetMark struct {
+	forgets  uint64
+	erasures erasure.Stamp
+}
 
 func (s *Service) forgetMark() (m forgetMark) {
+	m.erasures = s.broker.Erasures().Cached()
 	lanes := &s.broker.Outcomes().Cached().Lanes
 	for i := range lanes {
-		m += forgetMark(lanes[i].Forgets)
+		m.forgets += uint64(lanes[i].Forgets)
 	}
 	return m
 }

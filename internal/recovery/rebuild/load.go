@@ -18,6 +18,7 @@ import (
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/witness"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -119,7 +120,7 @@ func (r *run) loadState(ctx context.Context, cat catalog.Catalog) error {
 			return err
 		}
 	}
-	if err := errors.Join(r.saveEstimates(), r.saveFindings(), r.saveCaveats()); err != nil {
+	if err := errors.Join(r.saveEstimates(), r.saveFindings(), r.saveCaveats(), erasure.Restore(r.state)); err != nil {
 		return err
 	}
 	changes := []catalog.StateChange{{Key: catalog.GenerationKey, Value: strconv.AppendUint(nil, uint64(r.generation), 10)}}

@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"unique"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/witness"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -264,7 +266,9 @@ func (r *run) applyEntry(e journalEntry) error {
 	r.links.add(e)
 	if complete && (e.checkpoint() || journal.IsExport(e[0].Key)) {
 		r.startListing()
-		clear(r.state) // a restored bucket lacks the entries that deleted the records which this one omits
+		// A restored bucket lacks the entries that deleted the records which this one omits. But an
+		// erasure is final, so the mask stays.
+		maps.DeleteFunc(r.state, func(key string, _ []byte) bool { return !erasure.IsMaskKey(key) })
 	}
 	var events []journal.Event
 	for _, rec := range e {
@@ -296,10 +300,11 @@ func (r *run) applyEntry(e journalEntry) error {
 func (r *run) applyState(rec *journal.Record) {
 	r.settings = cmp.Or(rec.Settings, r.settings)
 	for _, s := range rec.State {
-		if s.Deleted {
-			delete(r.state, string(s.Key))
-		} else {
-			r.state[string(s.Key)] = s.Value
+		switch key := string(s.Key); {
+		case s.Deleted:
+			delete(r.state, key)
+		case !erasure.IsOutdated(key, s.Value, r.state[key]):
+			r.state[key] = s.Value
 		}
 	}
 	for _, name := range rec.Purges {

@@ -92,6 +92,17 @@ func (c *Cache) Mask(ctx context.Context, chain segment.Chain) (*Mask, error) {
 	return entry.(*chainMask).load(ctx, c.state, chain)
 }
 
+// Of is Mask for one stream.
+func (c *Cache) Of(ctx context.Context, chain segment.Chain, stream string) (Seqs, error) {
+	mask, err := c.Mask(ctx, chain)
+	return mask.Of(stream), err
+}
+
+// OfRef returns the erased rows of a ref's stream and chain, including those outside the ref.
+func (c *Cache) OfRef(ctx context.Context, ref *catalog.Ref) (Seqs, error) {
+	return c.Of(ctx, segment.Chain{Epoch: ref.Epoch, Shard: ref.Shard}, ref.Stream)
+}
+
 func (m *chainMask) load(ctx context.Context, state catalog.StateStore, chain segment.Chain) (*Mask, error) {
 	if m.loaded.Load() {
 		return m.mask, nil

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -205,36 +204,4 @@ func PrepareDrop(ctx context.Context, state catalog.StateStore, through uint64) 
 		}
 	}
 	return head.appendChange(changes, version)
-}
-
-// Restore makes the head among recovered state records agree with their pages. It never lowers the
-// serial or the time of the last drop.
-func Restore(state map[string][]byte) error {
-	var head Head
-	value, exists := state[HeadKey]
-	if exists && json.Unmarshal(value, &head) != nil {
-		return statetable.Unreadable(HeadKey)
-	}
-	head.Bytes = 0
-	for key, page := range state {
-		if !strings.HasPrefix(key, PageKeys) {
-			continue
-		}
-		newest, err := newestEntry(key, page)
-		if err != nil {
-			return err
-		}
-		exists = true
-		head.Serial = max(head.Serial, newest.Serial)
-		head.Bytes += int64(len(page))
-	}
-	if !exists {
-		return nil
-	}
-	value, err := json.Marshal(head)
-	if err != nil {
-		return err
-	}
-	state[HeadKey] = value
-	return nil
 }

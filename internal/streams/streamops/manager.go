@@ -8,6 +8,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/recovery/journal"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -23,10 +24,11 @@ const deleteBatchSize = 2000
 
 // Manager runs the operations. It is safe for concurrent use, also by several processes.
 type Manager struct {
-	cat     catalog.Catalog
-	state   catalog.StateStore
-	classes objstore.Classes
-	reader  *coldload.Reader
+	cat      catalog.Catalog
+	state    catalog.StateStore
+	classes  objstore.Classes
+	reader   *coldload.Reader
+	erasures *erasure.Cache // that of reader, if there is one
 
 	epochs atomic.Pointer[[]catalog.Topology] // cached for their shard counts, which never change
 	chunks listCache[refID, segment.Chunk]
@@ -41,7 +43,10 @@ type Manager struct {
 // New returns a Manager. Rules and expiry work with a nil reader.
 func New(cat catalog.Catalog, classes objstore.Classes, reader *coldload.Reader) *Manager {
 	m := &Manager{state: cat, classes: classes, reader: reader}
-	m.cat = markingCatalog{cat, m}
+	m.cat, m.erasures = markingCatalog{cat, m}, erasure.NewCache(cat)
+	if reader != nil {
+		m.erasures = reader.Erasures()
+	}
 	m.SizeCaches(CacheSizes{ExpiryBytes: DefaultExpiryCacheBytes, LagBytes: DefaultLagCacheBytes})
 	return m
 }

@@ -35,9 +35,7 @@ func (m *Manager) resumeIn(ctx context.Context, stream string, p catalog.Plan, n
 	if len(p.Refs) > 0 {
 		r := &p.Refs[0]
 		if lastDeleted, live = r.PrevLast, later(live, p.LiveIn(r.Epoch)); r.Straddles(live) {
-			if straddling = r; !r.Codec.HasGaps() || !readBucket { // otherwise its first row may be cleaned
-				lastDeleted = r.FirstPos()
-			}
+			straddling = r
 		}
 	}
 	if !next.Less(live) {
@@ -45,8 +43,13 @@ func (m *Manager) resumeIn(ctx context.Context, stream string, p catalog.Plan, n
 	}
 	missed := lastDeleted != segment.Pos{} && !lastDeleted.Less(next)
 	if r := straddling; r != nil && !missed {
+		gaps, err := m.hasGaps(ctx, r)
+		if err != nil {
+			return next, err
+		}
+		missedFirst := !r.FirstPos().Less(next) && (!gaps || !readBucket) // otherwise that row may be a gap
 		// Only the object shows which seqs within a sparse ref are this stream's.
-		if missed = r.Rows == uint64(r.Last-r.First+1) && !r.Codec.HasGaps(); !missed && readBucket {
+		if missed = missedFirst || r.Rows == uint64(r.Last-r.First+1) && !gaps; !missed && readBucket {
 			if missed, err = m.hasRow(ctx, refPlan{m.cat, p}, next, segment.Pos{Epoch: live.Epoch, Seq: live.Seq - 1}); err != nil {
 				return next, err
 			}
@@ -89,7 +92,14 @@ func (m *Manager) SkipCleaned(ctx context.Context, id CursorID, from Opened) err
 // afterGaps returns the position after the consecutive refs that have no row from next on. p is the plan from next.
 func (m *Manager) afterGaps(ctx context.Context, p catalog.Plan, next segment.Pos) (segment.Pos, error) {
 	stream := p.Stream
-	for len(p.Refs) > 0 && p.Refs[0].Codec.HasGaps() && !p.Refs[0].LastPos().Less(next) {
+	for len(p.Refs) > 0 && !p.Refs[0].LastPos().Less(next) {
+		gaps, err := m.hasGaps(ctx, &p.Refs[0])
+		if err != nil {
+			return next, err
+		}
+		if !gaps {
+			break
+		}
 		last := p.Refs[0].LastPos()
 		found, err := m.hasRow(ctx, refPlan{m.cat, p}, later(next, p.Refs[0].FirstPos()), last)
 		if found || err != nil {
@@ -105,9 +115,18 @@ func (m *Manager) afterGaps(ctx context.Context, p catalog.Plan, next segment.Po
 	return next, nil
 }
 
+// hasGaps reports whether a ref may have rows that are cleaned or erased.
+func (m *Manager) hasGaps(ctx context.Context, ref *catalog.Ref) (bool, error) {
+	if ref.Codec.HasGaps() {
+		return true, nil
+	}
+	erased, err := m.erasures.OfRef(ctx, ref)
+	return erased.Overlaps(ref.First, ref.Last), err
+}
+
 // hasRow reports whether a ref has a row, live or not, between two positions inclusive.
 func (m *Manager) hasRow(ctx context.Context, ref refPlan, from, to segment.Pos) (bool, error) {
-	reader, err := coldload.New(ref, m.classes, coldload.Config{})
+	reader, err := coldload.New(ref, m.classes, coldload.Config{Erasures: m.erasures})
 	if err != nil {
 		return false, err
 	}
