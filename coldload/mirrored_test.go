@@ -243,7 +243,7 @@ func TestUnusedMirrorCostsNoRequest(t *testing.T) {
 	x, _ := threeSlots(t, nil)
 	var requests []string
 	r := hooked(t, x, func(verb string) { requests = append(requests, verb) })
-	if _, err := seqsOf(t.Context(), r, "a", segment.Pos{}, coldload.Bounds{}); err != nil || !slices.Equal(requests, []string{"Plan"}) {
+	if _, err := seqsOf(t.Context(), r, "a", segment.Pos{}, coldload.Bounds{}); err != nil || !slices.Equal(requests, []string{"Plan", "GetState"}) { // the second checks for erasures
 		t.Fatalf("a read made the requests %v: %v", requests, err)
 	}
 	if _, err := seqsOf(t.Context(), r, "", segment.Pos{}, coldload.Bounds{}); err != nil || slices.Contains(requests, "ReadMirror") {

@@ -29,7 +29,7 @@ func (e *ConditionError) Error() string {
 	if e.Current == noRows {
 		return fmt.Sprintf("stream %q is empty, but was expected to end at %s; nothing was appended: use none to append to an empty stream", e.Stream, e.Expected)
 	}
-	return fmt.Sprintf("stream %q ends at %s, expected %s; nothing was appended: read the newer rows, then retry with the current position",
+	return fmt.Sprintf("stream %q ends at %s, expected %s; nothing was appended: read any newer rows, then retry with the current position",
 		e.Stream, e.Current, e.Expected)
 }
 

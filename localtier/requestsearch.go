@@ -31,7 +31,7 @@ func (r requestFinder) searchParts(ctx context.Context, chain segment.Chain, ent
 	g.SetLimit(partSearches)
 	for _, p := range parts {
 		search := batchSearch{
-			s: r.s, chain: chain, stream: p.stream, producer: namespace.InRequest(entry.ID, p.producer.ID), from: entry.start(), to: entry.Last,
+			s: r.s, chain: chain, stream: p.stream, producer: namespace.InRequest(entry.ID, p.producer.ID), from: entry.start(), to: entry.Last, rows: p.rows,
 		}
 		ctx := wakeup.Of(ctx).Start(ctx, "search "+p.stream)
 		g.Go(func() error {
@@ -54,8 +54,10 @@ type batchSearch struct {
 	chain            segment.Chain
 	stream, producer string
 	from, to         segment.Seq
+	rows             int // of the retry
 
-	found segment.Producer
+	found  segment.Producer
+	sawGap bool // rows in the range were erased or cleaned
 }
 
 // run prefers the disk, which also has rows that are unpublished or were just deleted.
@@ -77,6 +79,11 @@ func (b *batchSearch) run(ctx context.Context) error {
 }
 
 func (b *batchSearch) visit(f *segment.Frame) (more bool, _ error) {
+	if f.Kind == segment.KindGap {
+		first, last, err := f.Span()
+		b.sawGap = b.sawGap || first <= b.to && b.from <= last
+		return true, err
+	}
 	if f.Kind != segment.KindBatch {
 		return true, nil
 	}
@@ -88,6 +95,15 @@ func (b *batchSearch) visit(f *segment.Frame) (more bool, _ error) {
 		b.found = p
 	}
 	return b.found.First == 0, nil
+}
+
+// checkFound fails if the batch that was found in a ref may have lost rows to gaps.
+func (b *batchSearch) checkFound(ref *catalog.Ref) error {
+	if ref.Codec.HasGaps() && b.found.Last-b.found.First+1 < segment.Seq(b.rows) {
+		b.found = segment.Producer{}
+		return ErrRetryUnverifiable
+	}
+	return nil
 }
 
 func (b *batchSearch) onDisk(ctx context.Context, from segment.Seq) error {
@@ -104,7 +120,7 @@ func (b *batchSearch) onDisk(ctx context.Context, from segment.Seq) error {
 }
 
 // inBucket takes a batch to be absent only if every row of the stream in the range is live, or
-// marked lost. A retry restores lost rows, but must not bring deleted ones back.
+// marked lost. A retry restores lost rows, but must not bring deleted or erased ones back.
 func (b *batchSearch) inBucket(ctx context.Context, to segment.Seq) error {
 	ctx, err := b.s.rollback.pinAbsorbed(ctx)
 	if err != nil {
@@ -124,12 +140,15 @@ func (b *batchSearch) inBucket(ctx context.Context, to segment.Seq) error {
 				continue
 			}
 			err := slotread.EachFrame(ctx, b.s.classes, ref, max(b.from, ref.First), min(to, ref.Last), b.visit)
-			if err != nil || b.found.First != 0 {
+			if err != nil {
 				return err
+			}
+			if b.found.First != 0 {
+				return b.checkFound(ref)
 			}
 		}
 	}
-	if deleted {
+	if deleted || b.sawGap {
 		return ErrRetryUnverifiable
 	}
 	return nil

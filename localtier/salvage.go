@@ -92,6 +92,9 @@ type SalvageResult struct {
 	// Uncommitted counts, like Skipped, the rows of Kafka transactions whose commit is not proven.
 	// IncludeDeleted does not append them.
 	Uncommitted map[string]uint64
+	// Masked counts, like Skipped, the rows that strandline erase had removed from the log before their
+	// slot was lost. IncludeDeleted does not append them.
+	Masked map[string]uint64
 	// Unchecked lists the streams whose search for resent rows met a missing or corrupt object.
 	// Their rows are appended, and may be stored twice.
 	Unchecked []string
@@ -166,6 +169,9 @@ func salvage(ctx context.Context, q Quarantine, o SalvageOptions) (_ SalvageResu
 	if job.uncommitted, err = readSkipped(o.FS, filepath.Join(q.Dir, uncommittedFile)); err != nil {
 		return SalvageResult{}, err
 	}
+	if job.masked, err = readSkipped(o.FS, filepath.Join(q.Dir, maskedFile)); err != nil {
+		return SalvageResult{}, err
+	}
 	if len(v.Left) > 0 {
 		if job.filter, err = newSalvageFilter(ctx, o.Catalog, o.Classes, q.Chain, v.Left); err != nil {
 			return SalvageResult{}, err
@@ -179,6 +185,9 @@ func salvage(ctx context.Context, q Quarantine, o SalvageOptions) (_ SalvageResu
 	}
 	if len(job.uncommitted) > 0 {
 		job.result.Uncommitted = job.uncommitted.counts()
+	}
+	if len(job.masked) > 0 {
+		job.result.Masked = job.masked.counts()
 	}
 	if err == nil && job.filter != nil {
 		job.result.Uncertain, err = job.filter.uncertain(ctx, job.skipped, v.Left)
@@ -202,6 +211,7 @@ type salvageJob struct {
 	skipped  skippedRows
 	resent   skippedRows
 	outdated skippedRows
+	masked   skippedRows
 	result   SalvageResult
 
 	topics      salvageTopics
@@ -471,6 +481,11 @@ func (j *salvageJob) record(ctx context.Context) error {
 	}
 	if len(j.uncommitted) > 0 {
 		if err := j.uncommitted.store(j.FS, filepath.Join(j.dir, uncommittedFile)); err != nil {
+			return err
+		}
+	}
+	if len(j.masked) > 0 {
+		if err := j.masked.store(j.FS, filepath.Join(j.dir, maskedFile)); err != nil {
 			return err
 		}
 	}

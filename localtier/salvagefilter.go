@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/recovery/stranded"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -28,6 +29,7 @@ type salvageFilter struct {
 	passed   map[string]bool // partitions that were trimmed past the fork by offset
 
 	recovered recoveredRows
+	mask      *erasure.Mask // of the chain, if it was rebuilt
 }
 
 func newSalvageFilter(ctx context.Context, cat catalog.Catalog, classes objstore.Classes, chain segment.Chain, left []leftOver) (*salvageFilter, error) {
@@ -44,6 +46,9 @@ func newSalvageFilter(ctx context.Context, cat catalog.Catalog, classes objstore
 	}
 	if !row.Rebuilt() {
 		return f, nil
+	}
+	if f.mask, err = erasure.NewCache(cat).Mask(ctx, chain); err != nil {
+		return nil, err
 	}
 	if f.recovered, err = findRecovered(ctx, cat, chain, left); err != nil {
 		return nil, err

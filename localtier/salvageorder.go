@@ -26,9 +26,14 @@ type compactedTarget struct {
 	changed bool              // it has other rows, or may have had some
 }
 
-// sendInOrder is sendOnce, except that it skips what a compacted partition must not get, and uncommitted rows.
+// sendInOrder is sendOnce, except that it skips what a compacted partition must not get, and uncommitted and erased rows.
 func (j *salvageJob) sendInOrder(ctx context.Context, f *leftFrame, rows []segment.Row, o salvageAppend) error {
 	skippedEarlier := o.Producer == f.asDeleted()
+	live := j.filter.withoutErased(f, rows)
+	j.masked.add(f.Stream, f.First, len(rows)-len(live))
+	if rows = live; len(rows) == 0 {
+		return nil
+	}
 	committed, err := j.topics.committed(ctx, f)
 	if err != nil {
 		return err

@@ -15,6 +15,7 @@ const (
 	resentFile      = "resent.json"      // already in the log
 	outdatedFile    = "outdated.json"    // see SalvageResult.Outdated
 	uncommittedFile = "uncommitted.json" // see SalvageResult.Uncommitted
+	maskedFile      = "masked.json"      // see SalvageResult.Masked
 )
 
 // skippedRows is the content of such a file, by stream.

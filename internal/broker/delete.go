@@ -268,6 +268,6 @@ type conditionError struct{ *localtier.ConditionError }
 func (e conditionError) Unwrap() error { return e.ConditionError }
 
 func (e conditionError) Error() string {
-	return fmt.Sprintf("the last row of stream %q is %s, expected %s; nothing was deleted: read the newer rows, then retry with the current position",
+	return fmt.Sprintf("the last row of stream %q is %s, expected %s; nothing was deleted: read any newer rows, then retry with the current position",
 		e.Stream, e.Current, e.Expected)
 }

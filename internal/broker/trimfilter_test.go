@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/harness/memory"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -38,7 +39,7 @@ func TestStalledLocalReadHonoursTrim(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			cat := &oneTrim{Catalog: memory.New(memory.Options{})}
-			f := trimFilter{catalog: cat, liveAt: time.Now(), strict: strict}
+			f := trimFilter{catalog: cat, erasures: erasure.None(), liveAt: time.Now(), strict: strict}
 			var got []segment.Seq
 			var end error
 			for row, err := range f.apply(t.Context(), rows) {

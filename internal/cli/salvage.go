@@ -113,6 +113,7 @@ type salvaged struct {
 	Undeleted []string          `json:"undeleted,omitempty"`
 
 	Uncommitted map[string]uint64 `json:"uncommitted,omitempty"`
+	Masked      map[string]uint64 `json:"masked,omitempty"`
 	Erased      []string          `json:"erased,omitempty"`
 }
 
@@ -164,7 +165,7 @@ func (a *recoverCommands) salvage(ctx context.Context, t *tier, f *salvageFlags,
 			result, err := s.once(ctx, list[i], f)
 			one.Skipped, one.Recreated, one.Undeleted, one.Uncommitted = result.Skipped, result.Recreated, result.Undeleted, result.Uncommitted
 			one.Resent, one.Unchecked, one.Uncertain, one.Outdated = result.Resent, result.Unchecked, result.Uncertain, result.Outdated
-			one.Erased = result.Erased
+			one.Erased, one.Masked = result.Erased, result.Masked
 			if f.dryRun {
 				one.WouldSend = &result.Rows
 			} else {
@@ -212,7 +213,7 @@ func (a *recoverCommands) printSalvaged(out []salvaged, dryRun bool) error {
 			said += ", then it failed"
 		case s.State == "gone":
 			said = "nothing to salvage: the writer found all its rows in the log and removed it, unless you removed it yourself"
-		case s.Sent == 0 && (s.State == "salvaged" || len(s.Skipped)+len(s.Resent)+len(s.Outdated)+len(s.Uncommitted) == 0):
+		case s.Sent == 0 && (s.State == "salvaged" || len(s.Skipped)+len(s.Resent)+len(s.Outdated)+len(s.Uncommitted)+len(s.Masked) == 0):
 			said = "already salvaged"
 		}
 		if _, err := fmt.Fprintf(a.out, "%s: %s\n%s", s.Dir, said, s.notes()); err != nil {
@@ -251,6 +252,9 @@ func (s *salvaged) notes() string {
 	}
 	for _, stream := range slices.Sorted(maps.Keys(s.Outdated)) {
 		fmt.Fprintf(&b, "  skipped: %s of stream %q, because its topic is compacted and they could replace newer values or have no key; they stay on this disk\n", countOf(s.Outdated[stream], "row"), stream)
+	}
+	for _, stream := range slices.Sorted(maps.Keys(s.Masked)) {
+		fmt.Fprintf(&b, "  skipped: %s of stream %q, which strandline erase has removed from the log; they stay on this disk\n", countOf(s.Masked[stream], "row"), stream)
 	}
 	for _, stream := range slices.Sorted(maps.Keys(s.Uncommitted)) {
 		fmt.Fprintf(&b, "  skipped: %s of stream %q, whose transactions were aborted, were undone or cannot be shown to have committed; they stay on this disk\n", countOf(s.Uncommitted[stream], "row"), stream)

@@ -46,8 +46,9 @@ type Site struct {
 	NextDir string
 	// SegmentAge, if set, applies to the writers that start later.
 	SegmentAge time.Duration
-	// Queries counts the catalog calls that are made with a context from Counted.
-	Queries atomic.Int64
+	// Queries counts the catalog calls that are made with a context from Counted, except that
+	// ErasureChecks counts the checks for erasures, which a process shares among all reads of a second.
+	Queries, ErasureChecks atomic.Int64
 	// Gets counts the reads of the bucket with such a context.
 	Gets atomic.Int64
 	// Puts counts all writes to the bucket.
@@ -129,9 +130,13 @@ func (x *Site) Want(err, kind error) {
 
 // Node loses its catalog once dead is set.
 func (x *Site) Node(dead *atomic.Bool) *node.Node {
-	cat := verbs.Around(x.Cat, func(ctx context.Context, _ verbs.Verb, do func(context.Context) error) error {
+	cat := verbs.Around(x.Cat, func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
 		if ctx.Value(countedKey{}) != nil {
-			x.Queries.Add(1)
+			if IsErasureCheck(v) {
+				x.ErasureChecks.Add(1)
+			} else {
+				x.Queries.Add(1)
+			}
 			if err := wakeup.Sleep(ctx, time.Duration(x.QueryDelay.Load())); err != nil {
 				return err
 			}

@@ -43,6 +43,7 @@ const (
 	IsDeleted    Situation = "stream-deleted" // a row of a deleted stream
 	BeyondTip    Situation = "beyond-tip"     // no such row yet
 	IsReplaced   Situation = "replaced"       // a row that was cleaned from a compacted topic
+	IsErased     Situation = "erased"         // a row that an erasure hides
 	NoRow        Situation = "no-row"         // the seq is another stream's
 	IsForked     Situation = "forked"         // the token's history did not go on
 

@@ -35,6 +35,9 @@ func (x *Explainer) rowObject(ctx context.Context, f *RowFacts, q *RowQuestion) 
 	if err != nil && !isFinding(ctx, err) {
 		return err
 	}
+	if f.Erased { // its transaction field can have a Kafka key
+		return nil
+	}
 	if f.Chunk == nil || !q.Read && !f.Chunk.chunk.Codec.HasGaps() { // only the chunk shows which rows were cleaned
 		return nil
 	}

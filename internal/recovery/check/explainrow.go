@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -44,6 +45,7 @@ type RowFacts struct {
 	LiveFrom segment.Pos   `json:"live_from"`
 	Tip      segment.Pos   `json:"tip"`
 	Deleted  bool          `json:"deleted"`
+	Erased   bool          `json:"erased,omitempty"`
 	Chain    *ChainFact    `json:"chain,omitempty"`
 	Term     segment.Term  `json:"term,omitempty"`
 	Owner    *segment.UUID `json:"owner,omitempty"`
@@ -185,7 +187,9 @@ func (x *Explainer) rowChain(ctx context.Context, f *RowFacts, q *RowQuestion) e
 			return err
 		}
 		f.LiveFrom = catalog.EffectiveLiveFrom(f.Own, c, f.Chain.Watermark)
-		return nil
+		erased, err := erasure.NewCache(x.Catalog).Of(ctx, c, q.Stream)
+		f.Erased = erased.Has(f.Seq)
+		return err
 	}
 	return fmt.Errorf("%w: there is no epoch %d; see strandline topology show", ErrNothing, f.Epoch)
 }

@@ -21,6 +21,9 @@ func explainRow(f *RowFacts) *Explanation {
 		f.beyondIs(e)
 	case f.pos().Less(f.LiveFrom):
 		f.givenUpIs(e)
+	case f.Erased:
+		e.is(IsErased, "it was erased, and readers skip it")
+		e.next("strandline receipts ls shows whether the bytes of erased rows have left the bucket")
 	case f.Ref == nil:
 		f.unservedIs(e)
 	case f.Ref.Kind == string(catalog.RefLost):
@@ -151,7 +154,7 @@ func (f *RowFacts) servedIs(e *Explanation) {
 		return
 	case f.Read.Replaced != nil:
 		g := f.Read.Replaced
-		e.is(IsReplaced, "it was replaced by a later record of its key in a compacted topic, was an expired tombstone, belonged to an aborted transaction, or had no record when its topic was imported; readers skip it")
+		e.is(IsReplaced, "it was replaced by a later record of its key in a compacted topic, was an expired tombstone, belonged to an aborted transaction, was erased long ago, or had no record when its topic was imported; readers skip it")
 		e.why("the chunk records %s cleaned rows in seqs %d to %d", humanize.Comma(int64(g.Rows)), g.First, g.Last)
 		if g.Rows <= uint64(g.Last-g.First) && g.First < f.Seq && f.Seq < g.Last {
 			e.why("other streams have the remaining seqs of that range, which may include this one")

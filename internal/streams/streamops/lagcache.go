@@ -31,6 +31,7 @@ type runsKey struct {
 	first          segment.Pos
 	last           segment.Seq
 	offset         int64
+	erased         uint64 // rows of the stream
 }
 
 // foundEnd is valid while its basis is unchanged. end is nil if it cannot be read.

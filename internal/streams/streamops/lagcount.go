@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/bucket/slotread"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -141,12 +142,14 @@ func (x *Measurement) count(ctx context.Context, b *Backlog, consumer Place) Lag
 		if n == 0 || s.ref.Kind == catalog.RefLost {
 			continue
 		}
-		first, cleaned, hidden := lag.Records == 0, s.ref.Codec.HasGaps(), unresolved && bound.Less(s.last)
+		erased, err := x.m.erasures.OfRef(ctx, s.ref)
+		lag.Estimated = lag.Estimated || err != nil
+		first, cleaned, hidden := lag.Records == 0, s.ref.Codec.HasGaps() || erased.Overlaps(s.ref.First, s.ref.Last), unresolved && bound.Less(s.last)
 		// A slot has one arrival time, and the rows of a void transaction can be anywhere.
 		undated := first && (n < s.rows && !s.dense() && s.ref.Kind != catalog.RefSlot || x.unresolved != nil && x.prefix.Has(b.Stream))
 		// A stalled consumer must not cause a download for each new slot.
 		wanted := cleaned || hidden && (first || x.effort == ReadAlways) || (!exact || undated) && s.ref.Stored <= maxCountBytes
-		if runs := x.runsOf(ctx, s, consumer, wanted); runs != nil && (!byOffset || len(runs) == 0 || runs[0].next > 0) {
+		if runs := x.runsOf(ctx, s, consumer, erased, wanted); runs != nil && (!byOffset || len(runs) == 0 || runs[0].next > 0) {
 			x.addRuns(&lag, b, runs, at)
 			continue
 		}
@@ -191,12 +194,12 @@ func (x *Measurement) addRuns(lag *Lag, b *Backlog, runs []span, at Place) {
 
 // runsOf returns a ref's remaining rows, or nil if they are neither cached nor downloaded. Consumers
 // share those of a small ref. Of a large one, it omits what the consumer has read.
-func (x *Measurement) runsOf(ctx context.Context, s *span, consumer Place, download bool) []span {
+func (x *Measurement) runsOf(ctx context.Context, s *span, consumer Place, erased erasure.Seqs, download bool) []span {
 	if x.effort == ReadNever {
 		return nil
 	}
 	ref, cache := s.ref, &x.m.lag
-	key := runsKey{object: ref.Key, stream: ref.Stream, first: s.first, last: ref.Last}
+	key := runsKey{object: ref.Key, stream: ref.Stream, first: s.first, last: ref.Last, erased: erased.Count()}
 	if s.rows > fewRuns && (s.first.Less(consumer.Next) || consumer.Offset > s.offset) {
 		key.first, key.offset = later(s.first, consumer.Next), consumer.Offset
 	}
@@ -215,6 +218,9 @@ func (x *Measurement) runsOf(ctx context.Context, s *span, consumer Place, downl
 	}
 	runs = []span{}
 	err := slotread.EachRow(ctx, x.m.classes, ref, key.first.Seq, ref.Last, func(row segment.Row) bool {
+		if erased.Has(row.Seq) {
+			return true
+		}
 		if runs = appendRow(runs, ref.Epoch, row); 0 < runs[0].next && runs[0].next <= key.offset {
 			runs = runs[:0]
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -134,7 +135,7 @@ func (s *Shard) findBatch(ctx context.Context, a *Append, last *Entry) (StoredBa
 
 // findDeletedBatch continues findBatch at a batch that cannot be read and ends before the sequence
 // next. The last batch still has its digest. Earlier ones are recognised by their sequences, as in
-// Kafka, if their rows are deleted or cleaned, but not if they are lost.
+// Kafka, if their rows are deleted, erased or cleaned, but not if they are lost.
 func (s *Shard) findDeletedBatch(ctx context.Context, a *Append, last *Entry, at segment.Pos, next int32) (StoredBatch, error) {
 	if at == last.At {
 		if a.repeats(last) {
@@ -155,8 +156,15 @@ func (s *Shard) findDeletedBatch(ctx context.Context, a *Append, last *Entry, at
 	}
 	hasGaps := slices.ContainsFunc(plan.Refs, func(r catalog.Ref) bool { return r.Codec.HasGaps() })
 	lost := slices.ContainsFunc(plan.Refs, func(r catalog.Ref) bool { return r.Kind == catalog.RefLost })
-	// The rows of an open transaction are not cleaned, so such a gap is from another one.
-	wasCleaned := hasGaps && !lost && a.transaction == 0
+	wasCleaned := hasGaps && !lost
+	// An open transaction's rows can be erased, but not cleaned, so any other gap is from another transaction.
+	if wasCleaned && a.transaction != 0 {
+		erased, err := erasure.NewCache(s.opts.Catalog).OfRef(ctx, &plan.Refs[0])
+		if err != nil {
+			return StoredBatch{}, err
+		}
+		wasCleaned = erased.Overlaps(at.Seq, at.Seq+segment.Seq(len(a.Rows))-1)
+	}
 	if plan.Dead(at) || wasCleaned {
 		return deletedBatch(at), nil
 	}
