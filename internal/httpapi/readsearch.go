@@ -1,13 +1,11 @@
 package httpapi
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
 	"iter"
 	"net/http"
-	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -23,13 +21,12 @@ const (
 	searchBytes = 1 << 20
 
 	maxSearchText = 1024
-	foldWindow    = 64 << 10 // the most that is copied to ignore case
 )
 
 // search is a read with contains=.
 type search struct {
-	text  []byte // in lower case
-	limit int    // of matches; 0 is none
+	text  *rowformat.Matcher
+	limit int // of matches; 0 is none
 
 	began          time.Time
 	matches, bytes int
@@ -61,7 +58,11 @@ func (b *bounds) parseSearch(r *http.Request) error {
 	case b.follow || b.format != rowformat.Envelope || r.Method == http.MethodHead:
 		return fmt.Errorf("%w: contains cannot be combined with follow, HEAD, or a format other than envelope", broker.ErrInvalid)
 	}
-	b.search, b.Limit = &search{text: bytes.ToLower([]byte(text)), limit: b.Limit}, 0
+	matcher, err := rowformat.NewMatcher(rowformat.Criteria{Contains: []string{text}})
+	if err != nil {
+		return fmt.Errorf("%w: %w", broker.ErrInvalid, err)
+	}
+	b.search, b.Limit = &search{text: matcher, limit: b.Limit}, 0
 	return mustAccept(r.Header, ndjsonType, jsonType)
 }
 
@@ -102,10 +103,10 @@ func (q *search) appendIfMatches(buf []byte, row *broker.Row, decoded decodedFie
 	record, _ := topic.FromExplicit(row.Row)
 	q.last, q.progress.Offset = *row, max(record.Offset, 0)
 	q.progress.Rows++
-	found, failure := q.inRecord(&record), ""
+	found, failure := q.text.RecordContains(&record), ""
 	for _, d := range []*rowformat.Decoded{decoded.Payload, decoded.Key} {
 		if d != nil {
-			found, failure = found || q.in([]byte(d.Text)), cmp.Or(failure, d.Error)
+			found, failure = found || q.text.Contains([]byte(d.Text)), cmp.Or(failure, d.Error)
 		}
 	}
 	if found {
@@ -117,25 +118,6 @@ func (q *search) appendIfMatches(buf []byte, row *broker.Row, decoded decodedFie
 		q.progress.Reason = cmp.Or(q.progress.Reason, failure)
 	}
 	return buf
-}
-
-func (q *search) inRecord(record *topic.Record) bool {
-	for _, h := range record.Headers {
-		if q.in(slices.Concat([]byte(h.Key), []byte(": "), h.Value)) {
-			return true
-		}
-	}
-	return q.in(record.Key) || q.in(record.Value)
-}
-
-func (q *search) in(data []byte) bool {
-	overlap := utf8.UTFMax * len(q.text) // a letter can be longer in upper case
-	for start := 0; start < len(data); start += foldWindow {
-		if bytes.Contains(bytes.ToLower(data[start:min(start+foldWindow+overlap, len(data))]), q.text) {
-			return true
-		}
-	}
-	return false
 }
 
 func (q *search) endLine(openTransaction bool) []byte {

@@ -102,6 +102,7 @@ type fieldSearch struct {
 	path    string
 	found   []byte
 	longest int
+	test    *fieldTest // if set, it gets the values instead
 }
 
 // mayMatch rules out most names by the byte after their opening quote. An empty path matches nothing.
@@ -111,6 +112,8 @@ func (s *fieldSearch) mayMatch(first byte) bool {
 
 func (s *fieldSearch) offer(name, value []byte) {
 	switch n := len(name); {
+	case s.test != nil:
+		s.test.offer(s.path, name, value)
 	case n < s.longest || n > len(s.path) || string(name) != s.path[:n]:
 	case n == len(s.path):
 		s.found, s.longest = value, n

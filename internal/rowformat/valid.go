@@ -35,7 +35,9 @@ func scanObject(b []byte, fields []fieldSearch) bool {
 		return false
 	}
 	for n := range fields { // the object is nested beyond maxNesting
-		fields[n].found = lookup(b, fields[n].path)
+		for name, value, rest := nextMember(b); value != nil; name, value, rest = nextMember(rest) {
+			fields[n].offer(name, value)
+		}
 	}
 	return true
 }
