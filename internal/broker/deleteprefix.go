@@ -134,12 +134,7 @@ type prefixDeletion struct {
 // untilStable repeats the delete while shards change their owners.
 func (d *prefixDeletion) untilStable(ctx context.Context) error {
 	for began := time.Now(); ; {
-		if d.Outdated() {
-			renewed := d.Renew()
-			renewed.token.Store(d.token.Load())
-			renewed.unreachable = d.unreachable
-			d.Session, d.takeovers.session = renewed, renewed
-		}
+		d.Session = d.takeovers.currentSession()
 		err := d.attempt(ctx)
 		if !errors.Is(err, errShardMoved) {
 			return err

@@ -62,6 +62,16 @@ func (s *Session) newTakeovers(force bool) *takeovers {
 	return &takeovers{session: s, force: force, releases: map[segment.Chain]func(){}}
 }
 
+// currentSession moves the request to the newest epoch and writer, with what it has learned.
+func (t *takeovers) currentSession() *Session {
+	if old := t.session; old.Outdated() {
+		t.session = old.Renew()
+		t.session.token.Store(old.token.Load())
+		t.session.unreachable = old.unreachable
+	}
+	return t.session
+}
+
 // run repeats attempt after each takeover that it needs.
 func (t *takeovers) run(ctx context.Context, attempt func() error) error {
 	var deadline time.Time

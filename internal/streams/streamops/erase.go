@@ -1,0 +1,213 @@
+package streamops
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/streams/erasure"
+	"github.com/strandline/strandline/segment"
+)
+
+// maxListed is how many unchecked ranges, and how many missing positions, a search lists.
+const maxListed = 100
+
+// Match tests a stored row, which may be of a topic's partition. An error means that it cannot tell,
+// and must quote nothing of the row.
+type Match func(row *segment.Row, partition bool) (bool, error)
+
+// Search selects the published rows to erase.
+type Search struct {
+	// Stream selects one stream. Otherwise the streams with any of Prefixes are selected.
+	Stream   string
+	Prefixes []string
+	// OnlyPartitions omits the streams that are not partitions of a topic.
+	OnlyPartitions bool
+
+	// NewMatch is called once per goroutine. It is nil if only positions are given.
+	NewMatch func() Match
+	// ByKeyOnly means that all records of a key match alike.
+	ByKeyOnly bool
+	// NeedsPartition refuses a selection without a partition.
+	NeedsPartition bool
+	// Positions are rows of Stream, and Offsets records of the selected partitions, by stream.
+	Positions []segment.Pos
+	Offsets   map[string][]int64
+}
+
+// Unchecked is rows that may match, but could not be read or parsed. Rows is an estimate for a damaged range.
+type Unchecked struct {
+	Stream      string // empty if the rows can be of any stream of a shard
+	First, Last segment.Pos
+	Rows        uint64
+	Reason      string
+}
+
+// Findings count what a search has found.
+type Findings struct {
+	// Rows matched. Superseded rows are older values of a compacted key whose newest value matched.
+	Rows, Superseded uint64
+	// Streams have any of those rows.
+	Streams int
+	// Searched counts the rows that were read.
+	Searched uint64
+	// Unchecked counts the rows that may match, and Sample has the first of them.
+	Unchecked uint64
+	Sample    []Unchecked
+	// Missing counts the given positions that name no readable row, and MissingSample has the first of them.
+	Missing       uint64
+	MissingSample []string
+}
+
+// AddUnchecked counts rows that may match.
+func (f *Findings) AddUnchecked(u Unchecked) {
+	f.Unchecked += u.Rows
+	if len(f.Sample) < maxListed {
+		f.Sample = append(f.Sample, u)
+	}
+}
+
+func (f *Findings) addMissing(position string) {
+	f.Missing++
+	if len(f.MissingSample) < maxListed {
+		f.MissingSample = append(f.MissingSample, position)
+	}
+}
+
+// addReads adds the counts of another goroutine.
+func (f *Findings) addReads(other *Findings) {
+	f.Searched += other.Searched
+	f.Unchecked += other.Unchecked
+	f.Sample = append(f.Sample, other.Sample...)
+	slices.SortStableFunc(f.Sample, func(a, b Unchecked) int { return cmp.Or(strings.Compare(a.Stream, b.Stream), a.First.Compare(b.First)) })
+	f.Sample = f.Sample[:min(len(f.Sample), maxListed)]
+}
+
+// Found is the result of a search. It has only positions, never what was searched for.
+type Found struct {
+	Findings
+	// Selected counts the streams that were searched.
+	Selected int
+
+	selection *eraseSelection
+	entries   []erasure.Entry
+}
+
+// Find searches the published rows once, including those of open and aborted Kafka transactions. It
+// changes nothing. Damaged rows are counted as unchecked; any other failure is an error.
+func (m *Manager) Find(ctx context.Context, q Search) (*Found, error) {
+	sel, err := m.selectStreams(ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	if q.Stream != "" && len(sel.streams) == 0 {
+		return nil, catalog.ErrNotFound
+	}
+	if q.NeedsPartition && !slices.ContainsFunc(sel.streams, (*searchedStream).isPartition) {
+		return nil, fmt.Errorf("%w: only the records of a Kafka topic have keys, and no selected stream is a partition; select a topic", ErrInvalid)
+	}
+	s, err := m.newRowSearch(sel, m.reader.Erasures())
+	if err != nil {
+		return nil, err
+	}
+	for _, step := range []func(context.Context) error{s.findMatches, s.findSuperseded, s.findCleaned} {
+		if err := step(ctx); err != nil {
+			return nil, fmt.Errorf("nothing was erased, because the search failed: %w", err)
+		}
+	}
+	return s.found(), nil
+}
+
+func (s *rowSearch) found() *Found {
+	f := &Found{Selected: len(s.streams), selection: s.eraseSelection}
+	for _, l := range s.lanes {
+		f.addReads(&l.findings)
+	}
+	s.reportMissing(&f.Findings)
+	for _, st := range s.streams {
+
+		matched := st.matched.count()
+		all := st.matched.with(&st.superseded)
+		f.Rows += matched
+		f.Superseded += all.count() - matched
+		if len(all.epochs) > 0 {
+			f.Streams++
+		}
+		for _, e := range all.epochs {
+			st.lastFound = later(st.lastFound, segment.Pos{Epoch: e.epoch, Seq: e.seqs.Last()})
+			f.entries = append(f.entries, erasure.Entry{Chain: s.chainOf(st.Name, e.epoch), Stream: erasure.TagOf(st.Name), Seqs: e.seqs, Restored: st.restored})
+		}
+	}
+	return f
+}
+
+// rowSet collects positions of one stream. It is fastest if they ascend.
+type rowSet struct {
+	epochs []epochSeqs
+	open   erasure.SeqsBuilder
+	last   segment.Pos // of open; zero if that is empty
+}
+
+type epochSeqs struct {
+	epoch segment.Epoch
+	seqs  erasure.Seqs
+}
+
+func (r *rowSet) add(at segment.Pos) {
+	if at.Epoch != r.last.Epoch || at.Seq <= r.last.Seq {
+		r.close()
+	}
+	r.open.Add(at.Seq)
+	r.last = at
+}
+
+func (r *rowSet) close() {
+	if r.last != (segment.Pos{}) {
+		r.addSeqs(r.last.Epoch, r.open.Seqs())
+		r.open, r.last = erasure.SeqsBuilder{}, segment.Pos{}
+	}
+}
+
+func (r *rowSet) addSeqs(epoch segment.Epoch, seqs erasure.Seqs) {
+	if seqs.Count() == 0 {
+		return
+	}
+	i, exists := slices.BinarySearchFunc(r.epochs, epoch, func(e epochSeqs, epoch segment.Epoch) int { return cmp.Compare(e.epoch, epoch) })
+	if !exists {
+		r.epochs = slices.Insert(r.epochs, i, epochSeqs{epoch: epoch})
+	}
+	r.epochs[i].seqs = r.epochs[i].seqs.Union(seqs)
+}
+
+func (r *rowSet) count() (n uint64) {
+	r.close()
+	for _, e := range r.epochs {
+		n += e.seqs.Count()
+	}
+	return n
+}
+
+func (r *rowSet) has(at segment.Pos) bool {
+	r.close()
+	return slices.ContainsFunc(r.epochs, func(e epochSeqs) bool { return e.epoch == at.Epoch && e.seqs.Has(at.Seq) })
+}
+
+// first requires a set that is not empty.
+func (r *rowSet) first() segment.Pos {
+	r.close()
+	seq, _, _ := r.epochs[0].seqs.Next(0)
+	return segment.Pos{Epoch: r.epochs[0].epoch, Seq: seq}
+}
+
+func (r *rowSet) with(other *rowSet) *rowSet {
+	r.close()
+	other.close()
+	both := &rowSet{epochs: slices.Clone(r.epochs)}
+	for _, e := range other.epochs {
+		both.addSeqs(e.epoch, e.seqs)
+	}
+	return both
+}

@@ -1,0 +1,255 @@
+package streamops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/dbsession"
+	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/recovery/journal"
+	"github.com/strandline/strandline/internal/streams/erasure"
+	"github.com/strandline/strandline/segment"
+)
+
+// ErasureCommit is one request's commit. Use the same value for all attempts of the request, so that
+// they share one receipt even without a reference.
+type ErasureCommit struct {
+	// Request is the receipt to ask for, without its counts.
+	Request erasure.Receipt
+	// Committed runs inside the journal batch of an attempt that has changed something.
+	Committed func(ctx context.Context)
+
+	// Receipt is the stored one. Rows and Superseded are what this request has added to it.
+	Receipt          erasure.Receipt
+	Rows, Superseded uint64
+}
+
+// CommitErasure stores the positions and the receipt in one transaction, and journals them. Readers
+// may return the rows for erasure.Wait longer. Call it in the database session of the search.
+func (m *Manager) CommitErasure(ctx context.Context, f *Found, c *ErasureCommit) error {
+	work, err := m.targetsOf(ctx, f.selection)
+	if err != nil {
+		return fmt.Errorf("nothing was erased: %w", err)
+	}
+	err = m.commitErasures(ctx, func(ctx context.Context) error { return m.tryCommit(ctx, f, work, c) })
+	if errors.Is(err, erasure.ErrFull) {
+		return m.nameOldestPending(ctx, err)
+	}
+	return err
+}
+
+// commitErasures first journals what a request that was killed after its commit has left.
+func (m *Manager) commitErasures(ctx context.Context, attempt func(context.Context) error) error {
+	return journal.BatchResumable(ctx, func(ctx context.Context) error {
+		if err := journal.Resume(ctx, m.state, func(key string) bool { return strings.HasPrefix(key, statetable.Erasure) }); err != nil {
+			return err
+		}
+		return statetable.Retry(ctx, func() error { return attempt(ctx) })
+	})
+}
+
+func (m *Manager) tryCommit(ctx context.Context, f *Found, work erasure.Work, c *ErasureCommit) error {
+	pages, err := erasure.Prepare(ctx, m.state, f.entries)
+	if err != nil {
+		return err
+	}
+	r := c.Request
+	r.Rows = min(f.Rows, pages.Rows) // a concurrent request may have erased some
+	r.Superseded, r.Unchecked, r.Streams = pages.Rows-r.Rows, f.Unchecked, f.Streams
+	work.Serial = pages.Serial
+	receipt, changes, err := erasure.PrepareReceipt(ctx, m.cat, r, work)
+	if err != nil {
+		return err
+	}
+	changes = slices.Concat(pages.Changes, changes)
+	if len(changes) == 0 {
+		c.Receipt = receipt
+		return nil
+	}
+	if err := checkCommitSize(changes); err != nil {
+		return err
+	}
+	_, err = m.state.UpdateState(ctx, changes...)
+	if errors.Is(err, catalog.ErrConflict) {
+		return err
+	}
+	// From here on the commit may exist, whatever the error. A later attempt then finds no new row.
+	c.Receipt, c.Rows, c.Superseded = receipt, max(c.Rows, r.Rows), max(c.Superseded, r.Superseded)
+	if isNew := strings.HasSuffix(receipt.ID, c.Request.ID); isNew {
+		c.Request.ID = receipt.ID
+	}
+	if err != nil {
+		return err
+	}
+	c.Committed(ctx)
+	return nil
+}
+
+func checkCommitSize(changes []catalog.StateChange) error {
+	size := 0
+	for i := range changes {
+		size += len(changes[i].Value)
+	}
+	if size > erasure.MaxCommitBytes || len(changes) > catalog.MaxPage {
+		return fmt.Errorf("%w: the positions and streams do not fit one transaction; narrow the selection, and erase it in parts", erasure.ErrTooMany)
+	}
+	return nil
+}
+
+func (m *Manager) nameOldestPending(ctx context.Context, full error) error {
+	tasks, err := erasure.Tasks(ctx, m.state, "")
+	if err != nil {
+		return errors.Join(full, err)
+	}
+	i := slices.IndexFunc(tasks, func(t erasure.Task) bool { return t.Kind == erasure.KindErase })
+	if i < 0 {
+		return full
+	}
+	return fmt.Errorf("%w; see strandline receipts show %s", full, tasks[i].ID)
+}
+
+// targetsOf returns the streams with found rows, and those with rows that the search could not see:
+// erased, deleted, expired or cleaned ones. It follows the search, which a trim may have overtaken.
+func (m *Manager) targetsOf(ctx context.Context, sel *eraseSelection) (w erasure.Work, _ error) {
+	cleaned, err := m.cleanedPartitions(ctx, sel)
+	if err != nil {
+		return w, err
+	}
+	chains, err := m.cat.Chains(ctx)
+	if err != nil {
+		return w, err
+	}
+	masks, err := m.masksOf(ctx, sel)
+	if err != nil {
+		return w, err
+	}
+	expired := map[segment.Chain]bool{}
+	for i := range chains {
+		expired[chains[i].Chain] = chains[i].WatermarkSeq > 0
+	}
+	err = m.eachSelected(ctx, sel, func(s *catalog.Stream) {
+		var last segment.Pos
+		if st := sel.byName[s.Name]; st != nil {
+			last = st.lastFound
+		}
+		mayHaveExpired := false
+		for i := range sel.epochs {
+			c := sel.chainOf(s.Name, sel.epochs[i].Epoch)
+			mayHaveExpired = mayHaveExpired || expired[c] && c.Epoch <= s.Last.Epoch
+			if seq := masks[c].Of(s.Name).Last(); seq != 0 {
+				last = later(last, segment.Pos{Epoch: c.Epoch, Seq: seq})
+			}
+		}
+		t := erasure.Target{Stream: erasure.TagOf(s.Name), Before: s.LiveFrom, Replaced: cleaned[s.Name]}
+		if t.Replaced {
+			last = later(last, s.Last)
+		}
+		if mayHaveExpired || later(last, t.Before) != (segment.Pos{}) {
+			w.Add(s, t, last, chains)
+		}
+	})
+	return w, err
+}
+
+// masksOf reads the stored masks, which can be newer than those of the process's cache.
+func (m *Manager) masksOf(ctx context.Context, sel *eraseSelection) (map[segment.Chain]*erasure.Mask, error) {
+	masks, stored := map[segment.Chain]*erasure.Mask{}, erasure.NewCache(m.state)
+	for i := range sel.epochs {
+		for shard := range segment.Shard(sel.epochs[i].Shards) {
+			c := segment.Chain{Epoch: sel.epochs[i].Epoch, Shard: shard}
+			if _, selected := sel.chains[c]; !selected {
+				continue
+			}
+			var err error
+			if masks[c], err = stored.Mask(ctx, c); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return masks, nil
+}
+
+// cleanedPartitions returns those whose older copies can have replaced values or aborted records.
+func (m *Manager) cleanedPartitions(ctx context.Context, sel *eraseSelection) (map[string]bool, error) {
+	cleaned := map[string]bool{}
+	if !slices.ContainsFunc(sel.streams, (*searchedStream).isPartition) {
+		return cleaned, nil
+	}
+	var deployment topic.CompactedList
+	if _, err := deployment.Load(ctx, m.state); err != nil {
+		return nil, err
+	}
+	mayBeCleaned := func(st *searchedStream) bool { return st.compacted || st.isPartition() && deployment.Transactions }
+	return cleaned, eachCleanedRef(ctx, m.cat, sel.streams, mayBeCleaned, func(ref *catalog.Ref) { cleaned[ref.Stream] = true })
+}
+
+// EraseAgain follows the return of a snapshot's rows, and applies the rule for compacted keys to the
+// erased ones. A snapshot can have older values that were cleaned before the erasure, or lack the
+// newer value for which they were spared. It returns the number of rows that it has erased.
+func (m *Manager) EraseAgain(ctx context.Context) (rows uint64, _ error) {
+	err := dbsession.Run(ctx, m.cat, func(ctx context.Context) error {
+		f, err := m.findSupersededByErased(ctx)
+		if err != nil {
+			return err
+		}
+		if f.Superseded == 0 {
+			return nil
+		}
+		return m.commitErasures(ctx, func(ctx context.Context) error {
+			pages, err := erasure.Prepare(ctx, m.state, f.entries)
+			if err != nil {
+				return err
+			}
+			if rows = pages.Rows; rows == 0 {
+				return nil
+			}
+			_, err = m.state.UpdateState(ctx, pages.Changes...)
+			return err
+		})
+	})
+	if err != nil {
+		return 0, fmt.Errorf("erase the older values of erased keys: %w", err)
+	}
+	return rows, nil
+}
+
+func (m *Manager) findSupersededByErased(ctx context.Context) (*Found, error) {
+	head, err := erasure.LoadHead(ctx, m.state)
+	if err != nil {
+		return nil, err
+	}
+	topics, err := topic.LoadPrefix(ctx, m.state)
+	if err != nil {
+		return nil, err
+	}
+	if head.Serial == 0 || topics == "" {
+		return &Found{}, nil
+	}
+	sel, err := m.selectStreams(ctx, Search{Prefixes: []string{string(topics)}, OnlyPartitions: true})
+	if err != nil {
+		return nil, err
+	}
+	masks, err := m.masksOf(ctx, sel)
+	if err != nil {
+		return nil, err
+	}
+	for _, st := range sel.streams {
+		for i := range sel.epochs {
+			epoch := sel.epochs[i].Epoch
+			st.matched.addSeqs(epoch, masks[sel.chainOf(st.Name, epoch)].Of(st.Name))
+		}
+	}
+	s, err := m.newRowSearch(sel, erasure.None())
+	if err != nil {
+		return nil, err
+	}
+	if err := s.findSuperseded(ctx); err != nil {
+		return nil, err
+	}
+	return s.found(), nil
+}

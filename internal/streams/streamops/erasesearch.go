@@ -1,0 +1,230 @@
+package streamops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/streams/erasure"
+	"github.com/strandline/strandline/internal/streams/selection"
+	"github.com/strandline/strandline/segment"
+)
+
+const (
+	// maxLanes is how many chains or streams are searched at once.
+	maxLanes = 4
+	// searchBytes is what all lanes may read ahead.
+	searchBytes = 64 << 20
+)
+
+// rowSearch is one call of Find.
+type rowSearch struct {
+	*eraseSelection
+	cat    catalog.Catalog
+	state  catalog.StateStore
+	reader *coldload.Reader
+	lanes  []*searchLane
+}
+
+// searchLane is the state of one goroutine.
+type searchLane struct {
+	*rowSearch
+	match    Match // nil with only positions
+	findings Findings
+}
+
+// newRowSearch uses a reader of its own, so that the search neither exceeds its memory nor fills a server's caches.
+func (m *Manager) newRowSearch(sel *eraseSelection, hidden *erasure.Cache) (*rowSearch, error) {
+	lanes := max(min(maxLanes, len(sel.streams), len(sel.chains)), 1)
+	reader, err := coldload.New(m.cat, m.classes, coldload.Config{MemoryBytes: searchBytes / int64(lanes), Erasures: hidden})
+	if err != nil {
+		return nil, err
+	}
+	s := &rowSearch{eraseSelection: sel, cat: m.cat, state: m.state, reader: reader}
+	for range lanes {
+		l := &searchLane{rowSearch: s}
+		if sel.query.NewMatch != nil {
+			l.match = sel.query.NewMatch()
+		}
+		s.lanes = append(s.lanes, l)
+	}
+	return s, nil
+}
+
+// inLanes gives each lane a fixed share of the items, so that a simulated search is repeatable.
+func inLanes[T any](ctx context.Context, s *rowSearch, items []T, work func(*searchLane, context.Context, T) error) error {
+	g, ctx := errgroup.WithContext(ctx)
+	for n, l := range s.lanes[:min(len(s.lanes), len(items))] {
+		ctx := wakeup.Of(ctx).Start(ctx, "search "+strconv.Itoa(n))
+		g.Go(func() error {
+			for i := n; i < len(items); i += len(s.lanes) {
+				if err := work(l, ctx, items[i]); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	return g.Wait()
+}
+
+// findMatches goes epoch by epoch, so that each stream is read in order.
+func (s *rowSearch) findMatches(ctx context.Context) error {
+	if s.query.NewMatch == nil {
+		return inLanes(ctx, s, s.streams, (*searchLane).searchGiven)
+	}
+	if len(s.streams) == 1 {
+		st := s.streams[0]
+		return s.lanes[0].searchStream(ctx, st, st.Last)
+	}
+	for i := range s.epochs {
+		if err := inLanes(ctx, s, s.scansIn(s.epochs[i].Epoch), (*searchLane).searchChain); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// searchGiven reads only as much of a stream as can have the given rows.
+func (l *searchLane) searchGiven(ctx context.Context, st *searchedStream) error {
+	if st.given == nil {
+		return nil
+	}
+	to := st.Last
+	if given := st.given.positions; len(given) > 0 {
+		st.next, to = given[0], slices.MinFunc([]segment.Pos{to, given[len(given)-1]}, segment.Pos.Compare)
+	}
+	return l.searchStream(ctx, st, to)
+}
+
+func (l *searchLane) searchStream(ctx context.Context, st *searchedStream, to segment.Pos) error {
+	read := liveRead{stream: st.Name, from: st.next, to: to, damaged: l.findings.AddUnchecked}
+	return l.readLive(ctx, read, func(row *coldload.Row) bool {
+		l.test(st, row.Pos(), &row.Row)
+		return l.match != nil || !st.given.done()
+	})
+}
+
+// test ignores a row that an earlier attempt has tested.
+func (l *searchLane) test(st *searchedStream, at segment.Pos, row *segment.Row) {
+	if at.Less(st.next) {
+		return
+	}
+	st.next = at.Next()
+	l.findings.Searched++
+	if st.given != nil && st.given.has(at, row) {
+		st.matched.add(at)
+		return
+	}
+	if l.match == nil {
+		return
+	}
+	matches, err := l.match(row, st.isPartition())
+	if err != nil {
+		l.findings.AddUnchecked(Unchecked{Stream: st.Name, First: at, Last: at, Rows: 1, Reason: err.Error()})
+		return
+	}
+	if matches {
+		st.matched.add(at)
+	}
+}
+
+// chainScan is the selection.Series of one chain.
+type chainScan struct {
+	chain   catalog.ChainRow
+	streams []*searchedStream
+	byName  map[string]*searchedStream
+	ahead   selection.Ahead
+}
+
+// scansIn returns a scan for each chain of an epoch that can have live rows of the selected streams.
+func (s *rowSearch) scansIn(epoch segment.Epoch) []*chainScan {
+	scans := map[segment.Chain]*chainScan{}
+	for _, st := range s.streams {
+		row := s.chains[s.chainOf(st.Name, epoch)]
+		spansEpoch := st.LiveFrom.Epoch <= epoch && epoch <= st.Last.Epoch && !st.Last.Less(st.LiveFrom)
+		if hasRows := row.WatermarkSeq+1 < row.NextSeq; !spansEpoch || !hasRows {
+			continue
+		}
+		if scans[row.Chain] == nil {
+			scans[row.Chain] = &chainScan{chain: row, byName: s.byName}
+		}
+		scans[row.Chain].streams = append(scans[row.Chain].streams, st)
+	}
+	return slices.SortedFunc(maps.Values(scans), func(a, b *chainScan) int { return cmp.Compare(a.chain.Shard, b.chain.Shard) })
+}
+
+func (c *chainScan) Has(stream string) bool { return c.byName[stream] != nil }
+
+func (c *chainScan) Each(_ context.Context, f func(*catalog.Stream)) error {
+	for _, st := range c.streams {
+		f(&st.Stream)
+	}
+	return nil
+}
+
+// Advance accepts every trim, because the receipt covers deleted rows too.
+func (c *chainScan) Advance(string, segment.Pos, segment.Seq) error { return nil }
+
+func (c *chainScan) Ahead() *selection.Ahead { return &c.ahead }
+
+// searchChain continues stream by stream after damage, which only a read of one stream can pass.
+func (l *searchLane) searchChain(ctx context.Context, c *chainScan) error {
+	err := fromWatermark(c.chain.WatermarkSeq+1, c.chain.NextSeq-1, func(from segment.Seq) error { return l.scanChain(ctx, c, from) })
+	if !isDamage(err) {
+		return err
+	}
+	start, end := segment.Pos{Epoch: c.chain.Epoch, Seq: 1}, segment.Pos{Epoch: c.chain.Epoch, Seq: c.chain.NextSeq - 1}
+	for _, st := range c.streams {
+		st.next = later(st.next, start)
+		if err := l.searchStream(ctx, st, slices.MinFunc([]segment.Pos{end, st.Last}, segment.Pos.Compare)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fromWatermark repeats a scan each time that retention overtakes it.
+func fromWatermark(from, to segment.Seq, scan func(from segment.Seq) error) error {
+	for from <= to {
+		err := scan(from)
+		expired, ok := errors.AsType[*coldload.ScanError](err)
+		if !ok || !errors.Is(expired, coldload.ErrTrimmed) || expired.First <= from {
+			return err
+		}
+		from = expired.First
+	}
+	return nil
+}
+
+func (l *searchLane) scanChain(ctx context.Context, c *chainScan, from segment.Seq) error {
+	c.ahead = selection.Ahead{Progress: &selection.Progress{Next: from}}
+	defer func() {
+		c.ahead.Close()
+		c.ahead = selection.Ahead{} // frees its buffers
+	}()
+	bounds := coldload.Bounds{To: segment.Pos{Seq: c.chain.NextSeq - 1}, Streams: c, PublishedOnly: true}
+	var st *searchedStream
+	var current segment.Row // one variable escapes, instead of each row
+	for row, err := range l.reader.ScanWithin(ctx, c.chain.Chain, from, bounds) {
+		if err != nil {
+			return err
+		}
+		if st == nil || st.Name != row.Stream {
+			st = l.byName[row.Stream]
+		}
+		if st != nil {
+			current = row.Row
+			l.test(st, segment.Pos{Epoch: row.Epoch, Seq: row.Seq}, &current)
+		}
+	}
+	return nil
+}
