@@ -138,11 +138,20 @@ func (e *erasing) checkPositions(ctx context.Context) error {
 		if err := e.checkToken(ctx, e.q.Stream, p); err != nil {
 			return err
 		}
-		if err := checkBareTrim(ctx, e.catalog, e.q.Stream, p); err != nil {
+		if err := e.checkBarePosition(ctx, p); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// checkBarePosition applies the rule of a trim: a seq alone is ambiguous while an earlier epoch has rows.
+func (e *erasing) checkBarePosition(ctx context.Context, p Position) error {
+	err := checkBareTrim(ctx, e.catalog, e.q.Stream, p)
+	if errors.Is(err, ErrInvalid) {
+		return fmt.Errorf("%w: seq %d is ambiguous, because stream %q has rows in earlier epochs; nothing was erased: give EPOCH.SEQ or a token", ErrInvalid, p.Seq, e.q.Stream)
+	}
+	return err
 }
 
 func (e *erasing) selectTopic(ctx context.Context, rights access.Rights) error {

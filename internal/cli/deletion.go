@@ -20,8 +20,9 @@ import (
 type deletion struct {
 	// dryRun means that nothing is deleted, so a writer that refuses the token is only left out.
 	dryRun bool
-	// prefix is set for a delete of many streams.
-	prefix string
+	// prefix is set for a delete of many streams, unless it selects allStreams.
+	prefix     string
+	allStreams bool
 	// here runs on the catalog. It fails with the owner's address if the owner must run it.
 	here func(s *broker.Session, tops []catalog.Topology) error
 	// atServer runs at the server that --server names, or at that owner.
@@ -58,7 +59,7 @@ func (d deletion) run(ctx context.Context, via *route) error {
 // and report success, so the token must cover all of it. The preview of a retention rule needs
 // exactly that right, and changes nothing.
 func (d deletion) atOwner(ctx context.Context, owner *client.Client) error {
-	if d.prefix != "" {
+	if d.prefix != "" || d.allStreams {
 		_, err := owner.PreviewRetention(ctx, client.RetentionRule{Prefix: d.prefix})
 		if p, ok := errors.AsType[*client.Problem](err); ok && (p.Status == http.StatusNotFound || p.Status == http.StatusBadRequest) {
 			err = nil // there is no such rule, or the writer is too old for limited tokens

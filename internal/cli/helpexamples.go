@@ -76,6 +76,12 @@ func examples() map[string][]string {
 			"strandline streams --prefix tenant- --live --json",
 		},
 		"trim": {"strandline trim orders 100", "strandline trim orders --before 30d"},
+		"erase": {
+			"strandline erase --prefix events/ --where customer.id=42 --reference T-81",
+			"strandline erase --stream audit --contains alice@example.com --dry-run",
+			"strandline erase --topic clicks --key 42",
+			"strandline erase --prefix events/ --where-file customer.id=ids.txt --yes",
+		},
 		"rm": {
 			"strandline rm orders",
 			"strandline rm orders --purge",

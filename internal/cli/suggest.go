@@ -34,6 +34,6 @@ func suggestions(cmd *cobra.Command, word string) []string {
 	cmd.SuggestionsMinimumDistance = 2 // cobra applies its default only to its own error message
 	return slices.DeleteFunc(cmd.SuggestionsFor(word), func(name string) bool {
 		setsRetention := cmd.Name() == "retention" && name == "set"
-		return setsRetention || slices.Contains([]string{"rm", "delete", "trim", "accept-loss", "prune"}, name)
+		return setsRetention || slices.Contains([]string{"rm", "delete", "trim", "erase", "accept-loss", "prune"}, name)
 	})
 }

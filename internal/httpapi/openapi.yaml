@@ -484,6 +484,27 @@ paths:
           content:
             application/json: {schema: {$ref: "#/components/schemas/Topic"}}
         default: {$ref: "#/components/responses/problem"}
+  /v1/erasures:
+    post:
+      operationId: erase
+      x-scope: admin
+      x-kind: filtered
+      summary: Permanently delete the rows that match
+      description: >-
+        Covers every row that was acknowledged before the request. Once it has succeeded, no new read returns those rows.
+        The values are never stored or logged. It has no time limit and can be repeated.
+        After 10 seconds it sends status 200 and then a space every 10 seconds, so check the body for error.
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: "#/components/schemas/EraseRequest"}}
+      responses:
+        "200":
+          description: The result, or the error of a long request. If unchecked is not 0, rows that match may remain.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Erased"}}
+        default: {$ref: "#/components/responses/problem"}
   /v1/purges:
     post:
       operationId: findPurges
@@ -1968,6 +1989,54 @@ components:
       additionalProperties: false
       properties:
         streams: {type: array, minItems: 1, maxItems: 1000, items: {type: string}}
+    EraseRequest:
+      type: object
+      description: Give one of stream, prefix and topic. A row is erased if any value matches. The limit is a million values and 32 MiB.
+      additionalProperties: false
+      properties:
+        stream: {type: string}
+        prefix: {type: string, description: The empty prefix selects every stream. A limited token covers only its own.}
+        topic: {type: string}
+        where:
+          type: object
+          description: The values of each dotted path in a JSON payload. "42" matches that string and that number.
+          additionalProperties: {type: array, items: {type: string}}
+        contains: {type: array, items: {type: string}, description: "Texts to find in any case, in the payload, key, headers and transaction ID."}
+        keys: {type: array, items: {type: string}, description: Exact keys of Kafka records.}
+        keys_base64: {type: array, items: {type: string}}
+        positions: {type: array, items: {type: string}, description: "Positions or tokens in the stream, or PARTITION:OFFSET in the topic."}
+        reference: {type: string, description: Stored in the receipt. A repeated request with the same reference continues its receipt.}
+        dry_run: {type: boolean}
+    Erased:
+      type: object
+      additionalProperties: false
+      properties:
+        rows: {type: integer, description: Rows that matched and were not erased before.}
+        superseded: {type: integer, description: Older values of compacted keys whose newest value matched. They are erased too.}
+        streams: {type: integer}
+        searched: {type: integer}
+        unchecked: {type: integer, description: Rows that could not be read or parsed.}
+        unchecked_sample:
+          type: array
+          items:
+            type: object
+            required: [rows, reason]
+            additionalProperties: false
+            properties:
+              stream: {type: string}
+              first: {$ref: "#/components/schemas/Position"}
+              last: {$ref: "#/components/schemas/Position"}
+              rows: {type: integer}
+              reason: {type: string}
+        missing: {type: integer, description: Positions that name no readable row.}
+        missing_sample: {type: array, items: {type: string}}
+        dry_run: {type: boolean}
+        receipt: {type: string, description: The receipt's ID.}
+        receipt_rows: {type: integer, description: Includes the rows of earlier requests with the same receipt.}
+        reference: {type: string}
+        state: {type: string, enum: [pending, complete]}
+        deadline: {type: string, format: date-time}
+        error: {$ref: "#/components/schemas/Problem"}
     PurgeRecord:
       type: object
       required: [stream]

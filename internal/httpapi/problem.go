@@ -18,6 +18,7 @@ import (
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/server/isolation"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
@@ -91,6 +92,8 @@ var kinds = []struct {
 	{broker.ErrOpenTransaction, http.StatusConflict, "open-transaction"},
 	{txn.ErrNotOpen, http.StatusNotFound, "no-such-transaction"},
 	{topics.ErrNoTopic, http.StatusNotFound, "no-such-topic"},
+	{broker.ErrNoTopic, http.StatusNotFound, "no-such-topic"},
+	{erasure.ErrTooMany, http.StatusBadRequest, "invalid-request"},
 	{topics.ErrTopicExists, http.StatusConflict, "topic-exists"},
 	{topics.ErrTopicDeleting, http.StatusConflict, "topic-deleting"},
 	{topics.ErrTopicName, http.StatusBadRequest, "invalid-name"},

@@ -95,6 +95,7 @@ func (s *server) table() []route {
 		named(unary("DELETE", streamPattern, ScopeAdmin, replying(s, s.remove), "purge", "if_last", "force")),
 		filtered(giving(ndjsonType, unary("GET", "/v1/streams", ScopeRead, s.list, "prefix", "after", "limit", "live", "details", "cursors", "published"))),
 		filtered(managed(unary("DELETE", "/v1/streams", ScopeAdmin, replying(s, s.removePrefix), "prefix", "dry_run", "purge", "force", "owned"))),
+		filtered(managed(route{Route: Route{"POST", "/v1/erasures", ScopeAdmin}, serve: s.reading(s.erase), query: []string{}, gives: jsonType})),
 		named(managed(unary("POST", "/v1/purges", ScopeRead, replying(s, s.findPurges)))),
 		filtered(managed(unary("GET", retentionPattern, ScopeRead, replying(s, s.listRules)))),
 		filtered(managed(unary("PUT", retentionPattern, ScopeAdmin, replying(s, s.changeRule), "prefix", "age", "idle", "dry_run"))),

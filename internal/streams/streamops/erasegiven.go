@@ -2,6 +2,7 @@ package streamops
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 

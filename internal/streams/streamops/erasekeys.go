@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/catalog/streambatch"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/segment"
@@ -103,7 +105,9 @@ func (s *rowSearch) findCleaned(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	byPosition := func(a, b segment.Chain) int { return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Shard, b.Shard)) }
+	byPosition := func(a, b segment.Chain) int {
+		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Shard, b.Shard))
+	}
 	for _, c := range slices.SortedFunc(maps.Keys(cleanedTo), byPosition) {
 		if err := s.lanes[0].searchSlots(ctx, c, cleanedTo[c]); err != nil {
 			return err

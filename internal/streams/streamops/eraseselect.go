@@ -62,7 +62,7 @@ func (m *Manager) selectStreams(ctx context.Context, q Search) (_ *eraseSelectio
 		if name, _, ok := sel.topics.Parse(s.Name); ok {
 			st.topic = name
 		}
-		st.restored = undeletes.Added(s.Name, forgotten.Seen{})
+		st.restored = undeletes.Added(s.Name, nil) || undeletes.MayHaveMissed(s.Name, nil)
 		sel.streams, sel.byName[s.Name] = append(sel.streams, st), st
 	})
 	if err != nil {

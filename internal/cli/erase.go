@@ -1,0 +1,160 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/segment"
+)
+
+// listedUnchecked is how many ranges the text output lists. --json has more.
+const listedUnchecked = 10
+
+func (a *deleteCommands) eraseCommand() *cobra.Command {
+	var f eraseFlags
+	var b backendFlags
+	var at clientFlags
+	cmd := &cobra.Command{
+		Use:   "erase {--stream STREAM | --prefix PREFIX | --topic TOPIC} MATCH...",
+		Short: "Permanently delete the rows that match a field, text, key or position",
+		Long: "A row is erased if any value matches. The flags can be repeated, and all values cost one pass over the selection. " +
+			"A file has one value per line, and - is standard input. The values are never stored or logged.\n\n" +
+			"It covers every row that was acknowledged before it. Once it returns, no new read returns those rows, and all others keep their positions. " +
+			"An auditor then removes the bytes from the bucket; see strandline receipts. If a compacted key's newest value is erased, so are its older ones.\n\n" +
+			"On a terminal, it shows the count and asks first. After an interruption, run the same command again.\n\n" +
+			"Rows that cannot be read or parsed are listed, and the exit code is 3. With --where, those are payloads that are not JSON " +
+			"or have an array on the path; search them with --contains.",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 { // not quoted, because it may be part of a value
+				return usage("erase takes only flags; quote a value that has spaces, and repeat a flag for each value")
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			r, err := f.request(func(flag string) bool { return a.typed(cmd, flag) }, a.in)
+			if err != nil {
+				return err
+			}
+			return a.erase(cmd.Context(), target{backend: &b, at: &at}, r, f.yes)
+		},
+	}
+	f.register(cmd.Flags())
+	b.register(cmd.Flags())
+	at.register(cmd.Flags(), "", askServer)
+	return cmd
+}
+
+func (a *deleteCommands) erase(ctx context.Context, tg target, r client.EraseRequest, yes bool) error {
+	if !r.DryRun && !yes && a.interactive() {
+		preview := r
+		preview.DryRun = true
+		found, err := a.runErasure(ctx, tg, preview)
+		if err != nil {
+			return err
+		}
+		if err := a.askToDelete(ctx, uncheckedText(&found)+missingRowsText(&found)+"Found "+matchText(&found)+"\n"); err != nil {
+			return err
+		}
+	}
+	done, err := a.runErasure(ctx, tg, r)
+	if err != nil {
+		return err
+	}
+	if err := printResult(a.app, done, erasedText(&done)); err != nil {
+		return err
+	}
+	fmt.Fprint(a.err, missingRowsText(&done), uncheckedText(&done))
+	if done.Unchecked > 0 {
+		return &exitError{code: exitDamage}
+	}
+	return nil
+}
+
+// runErasure leaves unchecked rows to the caller.
+func (a *deleteCommands) runErasure(ctx context.Context, tg target, r client.EraseRequest) (done client.Erased, _ error) {
+	err := a.runDeletion(ctx, tg, node.ModeWrite, deletion{
+		prefix: r.Prefix, allStreams: r.AllStreams,
+		here: func(s *broker.Session, _ []catalog.Topology) (err error) {
+			done, err = httpapi.Erase(ctx, s, r)
+			return err
+		},
+		atServer: func(c *client.Client) (err error) {
+			done, err = c.Erase(ctx, r)
+			if errors.Is(err, client.ErrUnchecked) {
+				return nil
+			}
+			return err
+		},
+	})
+	if err != nil && r.Stream != "" {
+		return done, explainMissing(r.Stream, err)
+	}
+	return done, err
+}
+
+func rowCount(n uint64) string { return printable.Count(int(n), "row") }
+
+func matchText(e *client.Erased) string {
+	text := fmt.Sprintf("%s in %s, of %s searched.", rowCount(e.Rows), printable.Count(e.Streams, "stream"), rowCount(e.Searched))
+	if e.Superseded > 0 {
+		text += fmt.Sprintf(" Also %s of the same compacted keys.", printable.Count(int(e.Superseded), "older value"))
+	}
+	return text
+}
+
+func erasedText(e *client.Erased) string {
+	if e.DryRun {
+		return "Would erase " + matchText(e) + "\nThis was a dry run; nothing was deleted."
+	}
+	text := "Erased " + matchText(e) + "\nReceipt " + e.Receipt
+	if e.ReceiptRows != e.Rows {
+		text += ", which covers " + rowCount(e.ReceiptRows) + ","
+	}
+	if e.State == "complete" {
+		return text + " is complete."
+	}
+	return fmt.Sprintf("%s is pending. A running auditor removes the bytes by %s.\nSee strandline receipts show %s", text, e.Deadline.UTC().Format(time.RFC3339), e.Receipt)
+}
+
+func missingRowsText(e *client.Erased) string {
+	if e.Missing == 0 {
+		return ""
+	}
+	return fmt.Sprintf("strandline: warning: no row was found at %s (%s); check for a typing error, unless the rows were erased or deleted earlier\n",
+		printable.Count(int(e.Missing), "position"), strings.Join(e.MissingSample[:min(len(e.MissingSample), listedUnchecked)], ", "))
+}
+
+func uncheckedText(e *client.Erased) string {
+	if e.Unchecked == 0 {
+		return ""
+	}
+	var text strings.Builder
+	fmt.Fprintf(&text, "strandline: %s could not be checked, and may match:\n", rowCount(e.Unchecked))
+	for _, u := range e.UncheckedSample[:min(len(e.UncheckedSample), listedUnchecked)] {
+		place := ""
+		switch first, last := segment.Pos(u.First), segment.Pos(u.Last); {
+		case u.Stream == "":
+		case first == last:
+			place = fmt.Sprintf("%s %s: ", printable.Name(u.Stream), first)
+		default:
+			place = fmt.Sprintf("%s %s to %s: ", printable.Name(u.Stream), first, last)
+		}
+		fmt.Fprintf(&text, "  %s%s\n", place, u.Reason)
+	}
+	if len(e.UncheckedSample) > listedUnchecked {
+		text.WriteString("  --json lists up to 100.\n")
+	}
+	text.WriteString("Search rows that do not parse with --contains, or erase them with --position.\n")
+	return text.String()
+}

@@ -1,0 +1,162 @@
+package httpapi
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+
+	sdk "github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/rowformat"
+)
+
+// The body of an erasure has personal data, so no error here quotes any of it, as encoding/json would.
+
+// maxEraseBodyBytes fits rowformat.MaxMatchBytes in base64, and the punctuation of the most values.
+const maxEraseBodyBytes = 64 << 20
+
+func readEraseRequest(w http.ResponseWriter, r *http.Request) (sdk.EraseRequest, error) {
+	if err := mustBeJSON(r.Header); err != nil {
+		return sdk.EraseRequest{}, err
+	}
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxEraseBodyBytes))
+	if err != nil {
+		return sdk.EraseRequest{}, fmt.Errorf("%w: read the body: %w", broker.ErrInvalid, err)
+	}
+	request, err := parseEraseRequest(body)
+	if err != nil {
+		return sdk.EraseRequest{}, fmt.Errorf("%w: %w", broker.ErrInvalid, err)
+	}
+	return request, nil
+}
+
+func parseEraseRequest(body []byte) (r sdk.EraseRequest, _ error) {
+	if rowformat.CheckObject(body) != nil {
+		return r, errors.New(`the body is not a JSON object; send one like {"prefix": "events/", "where": {"customer.id": ["42"]}}`)
+	}
+	var seen []string
+	for name, value := range rowformat.Members(body) {
+		if err := setEraseField(&r, string(name), value); err != nil {
+			return r, err
+		}
+		if slices.Contains(seen, string(name)) { // by now the name is known to be a field's
+			return r, fmt.Errorf("%s is given twice; specify it once", name)
+		}
+		seen = append(seen, string(name))
+	}
+	return r, nil
+}
+
+func setEraseField(r *sdk.EraseRequest, name string, value []byte) (err error) {
+	switch name {
+	case "stream":
+		r.Stream, err = jsonString(value)
+	case "topic":
+		r.Topic, err = jsonString(value)
+	case "prefix":
+		r.Prefix, err = jsonString(value)
+		r.AllStreams = r.Prefix == ""
+	case "reference":
+		r.Reference, err = jsonString(value)
+	case "dry_run":
+		if r.DryRun = string(value) == "true"; !r.DryRun && string(value) != "false" {
+			err = errors.New("use true or false")
+		}
+	case "where":
+		r.Where, err = parseWhere(value)
+	case "contains":
+		r.Contains, err = appendValues(nil, value)
+	case "keys":
+		r.Keys, err = appendValues(r.Keys, value)
+	case "keys_base64":
+		r.Keys, err = appendBase64Values(r.Keys, value)
+	case "positions":
+		r.Positions, err = appendValues(nil, value)
+	default:
+		return errors.New("the body has an unknown field; use stream, prefix, topic, where, contains, keys, keys_base64, positions, reference and dry_run")
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
+}
+
+func jsonString(value []byte) (text string, _ error) {
+	if value[0] != '"' || json.Unmarshal(value, &text) != nil {
+		return "", errors.New("use a string")
+	}
+	if rowformat.LossyJSON(value, text) {
+		return "", errors.New("a string is not valid UTF-8, or has an incomplete surrogate pair; convert it")
+	}
+	return text, nil
+}
+
+func parseWhere(object []byte) (_ map[string][]string, err error) {
+	if object[0] != '{' {
+		return nil, errors.New(`use an object like {"customer.id": ["42"]}`)
+	}
+	where, count := map[string][]string{}, 0
+	for path, values := range rowformat.Members(object) {
+		before := where[string(path)]
+		after, err := appendValues(before, values)
+		if err != nil {
+			return nil, err
+		}
+		where[string(path)] = after
+		if count += max(len(after)-len(before), 1); count > rowformat.MaxMatchValues {
+			return nil, errTooManyValues
+		}
+	}
+	return where, nil
+}
+
+var errTooManyValues = fmt.Errorf("one request can have %d values; split them", rowformat.MaxMatchValues)
+
+// appendValues takes a value or an array of them. A number or boolean stands for its text.
+func appendValues(dst []string, list []byte) ([]string, error) {
+	values := slices.Values([][]byte{list})
+	if list[0] == '[' {
+		values = rowformat.Elements(list)
+	}
+	number := 0
+	for value := range values {
+		number++
+		text, err := valueText(value)
+		if err != nil {
+			return nil, fmt.Errorf("value %d: %w", number, err)
+		}
+		if dst = append(dst, text); len(dst) > rowformat.MaxMatchValues {
+			return nil, errTooManyValues
+		}
+	}
+	return dst, nil
+}
+
+func valueText(value []byte) (string, error) {
+	switch value[0] {
+	case '"':
+		return jsonString(value)
+	case '{', '[', 'n':
+		return "", errors.New("use a string, a number or a boolean")
+	}
+	return string(value), nil
+}
+
+func appendBase64Values(dst []string, list []byte) ([]string, error) {
+	encoded, err := appendValues(nil, list)
+	if err != nil {
+		return nil, err
+	}
+	for i, text := range encoded {
+		key, err := base64.StdEncoding.DecodeString(text)
+		if err != nil {
+			return nil, fmt.Errorf("value %d: use standard base64 with padding", i+1)
+		}
+		dst = append(dst, string(key))
+	}
+	return dst, nil
+}
