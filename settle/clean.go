@@ -20,7 +20,7 @@ import (
 // are rewritten often are not merged with those of other streams.
 const cleanedGeneration = 64
 
-// Clean is how the auditor replaces the dead rows of compacted topics with gaps. Unless it fails or
+// Clean is how the auditor replaces the dead rows of streams with gaps. Unless it fails or
 // is idle, every rewrite is committed whose stream is not in Report.Failures.
 func (s *Settler) Clean(ctx context.Context, b cleaned.Batch) (Report, error) {
 	lease := &lease{cat: s.Catalog, holder: b.Holder, length: s.cfg.Lease, clock: s.Clock}
@@ -38,7 +38,7 @@ func (s *Settler) clean(ctx context.Context, b cleaned.Batch, lease *lease) (rep
 	if err != nil || len(rewrites) == 0 {
 		return rep, err
 	}
-	deadline, err := s.jobDeadline(ctx)
+	deadline, _, err := s.jobDeadline(ctx)
 	if err != nil {
 		return rep, err
 	}

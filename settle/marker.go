@@ -64,7 +64,7 @@ func (s *Settler) RunMarker(ctx context.Context, m catalog.Marker, owner string)
 // pay runs one batch of a marker under its lease.
 func (s *Settler) pay(ctx context.Context, m catalog.Marker, lease *lease) (Report, error) {
 	before := s.counters()
-	deadline, err := s.jobDeadline(ctx)
+	deadline, trusted, err := s.jobDeadline(ctx)
 	if err != nil {
 		return Report{}, fmt.Errorf("read the safety margins: %w", err)
 	}
@@ -74,7 +74,7 @@ func (s *Settler) pay(ctx context.Context, m catalog.Marker, lease *lease) (Repo
 		planned := s.Clock()
 		d, err := s.owed(ctx, m, order{lease.holder, s.bound(deadline), &s.cfg})
 		idle, more = d.idle, d.more
-		b := batch{jobs: d.jobs, planned: planned}
+		b := batch{jobs: d.jobs, planned: planned, trusted: trusted}
 		// A tail-fill has no purpose without one of its sources.
 		b.verifyFirst = retries.IsFailure(m.LastError) && m.Duty != catalog.DutyTailFill
 		b.bulk = m.Duty == catalog.DutyPackMerge && b.storedBytes() > bulkMergeBytes

@@ -29,6 +29,7 @@ type mover struct {
 	work     *semaphore.Weighted // raw bytes being encoded, over all jobs
 	deadline time.Duration       // a job's, from its announce
 	planned  time.Time           // the batch's
+	trusted  time.Duration       // likewise
 
 	// transfers limits the full-sized downloads and parts in flight, for a bulk merge or a batch whose
 	// refs need the memory. Otherwise it is 0.
@@ -67,7 +68,7 @@ func (s *Settler) move(ctx context.Context, b batch, deadline time.Duration, lea
 	if err != nil {
 		return nil, err
 	}
-	m.planned = b.planned
+	m.planned, m.trusted = b.planned, b.trusted
 	if b.bulk || b.refs() > s.admission.hugeRefs() {
 		m.transfers = max(m.cfg.Workers/2, 1)
 		m.sources.memory = min(m.sources.memory, int64(m.transfers)*windowBytes)

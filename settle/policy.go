@@ -26,9 +26,10 @@ type batch struct {
 	slots []catalog.StandingSlot
 	jobs  []*job
 
-	planned     time.Time // before the refs were read
-	bulk        bool      // a pack merge of over bulkMergeBytes
-	verifyFirst bool      // see excludeDamaged
+	planned     time.Time     // before the refs were read
+	trusted     time.Duration // how long the plan needs no recheck
+	bulk        bool          // a pack merge of over bulkMergeBytes
+	verifyFirst bool          // see excludeDamaged
 }
 
 // plan is the settle policy: pure, so that a test can read every decision.

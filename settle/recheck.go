@@ -11,11 +11,12 @@ import (
 // recheckRuns is how many runs one query checks.
 const recheckRuns = 500
 
-// recheck stops an announced job whose plan is older than a deadline, if its commit would be refused.
-// So no copy of a ref appears later than one orphan grace after the ref was replaced. The removal of
-// tombstones relies on that, because a rebuild can choose an uncommitted copy.
+// recheck stops an announced job whose plan is older than a deadline or a read grace, if its commit would
+// be refused. So no copy of a ref is announced later than one read grace after the ref was replaced, or
+// appears later than one orphan grace after it. Receipts rely on the first (I17), and the removal of
+// tombstones on the second, because a rebuild can choose an uncommitted copy.
 func (m *mover) recheck(ctx context.Context, j *job) error {
-	if m.Clock().Sub(m.planned) < m.deadline {
+	if m.Clock().Sub(m.planned) < m.trusted {
 		return nil
 	}
 	var all []*run

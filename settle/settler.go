@@ -137,7 +137,7 @@ func (s *Settler) look(ctx context.Context, chain segment.Chain, maxBytes int64,
 // batch runs one batch under the lease.
 func (s *Settler) batch(ctx context.Context, chain segment.Chain, lease *lease, admitNext func()) (Report, error) {
 	before := s.counters()
-	deadline, err := s.jobDeadline(ctx)
+	deadline, trusted, err := s.jobDeadline(ctx)
 	if err != nil {
 		return Report{}, fmt.Errorf("settle %s: read the safety margins: %w", chain, err)
 	}
@@ -145,7 +145,7 @@ func (s *Settler) batch(ctx context.Context, chain segment.Chain, lease *lease, 
 	b, done, err := s.admission.admit(ctx, lease, func() (b batch, err error) {
 		planned := s.Clock()
 		b, idle, err = s.look(ctx, chain, s.bound(deadline), lease.holder)
-		b.planned = planned
+		b.planned, b.trusted = planned, trusted
 		return b, err
 	})
 	if err != nil {
@@ -179,13 +179,15 @@ func (s *Settler) batch(ctx context.Context, chain segment.Chain, lease *lease, 
 
 // jobDeadline is how long a job may take from its announce: half of the shortest
 // grace that the judge may go by meanwhile.
-func (s *Settler) jobDeadline(ctx context.Context) (time.Duration, error) {
+// trusted is how long a plan needs no recheck.
+func (s *Settler) jobDeadline(ctx context.Context) (deadline, trusted time.Duration, _ error) {
 	settings, err := s.Catalog.Settings(ctx)
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
 	now, err := s.Catalog.Now(ctx)
-	return settings.OrphanGrace.Reading(now, catalog.DefaultOrphanGrace) / 2, err
+	deadline = settings.OrphanGrace.Reading(now, catalog.DefaultOrphanGrace) / 2
+	return deadline, min(deadline, settings.ReadGrace.Reading(now, catalog.DefaultReadGrace)), err
 }
 
 func (r *Report) add(o *outcome) {

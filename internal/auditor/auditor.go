@@ -151,7 +151,7 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 func (a *Auditor) Summary() Summary {
 	s := a.ledger.snapshot(a.Clock(), 2*a.cfg.BackoffMax)
 	a.stalls.show(&s)
-	s.Cleaning = a.cleaner.Totals()
+	s.Cleaning, s.Receipts = a.cleaner.Totals(), a.cleaner.Receipts()
 	s.Lost = len(a.lostKeys())
 	s.Versioned, s.Expiring = a.versioning.enabled.count(), a.expiring.count()
 	s.Budget = a.Budget.summary()

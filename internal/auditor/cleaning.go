@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaner"
-	"github.com/strandline/strandline/objstore"
+	"github.com/strandline/strandline/internal/mirror"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/segment"
 	"github.com/strandline/strandline/settle"
 )
@@ -26,6 +30,7 @@ func (a *Auditor) newCleaner() *cleaner.Cleaner {
 		Period:       a.cfg.CleanEvery + a.cfg.Interval,
 		TombstoneLag: a.cfg.GCMaxAge,
 		KeyBytes:     a.cfg.CleanKeyBytes,
+		Concurrency:  a.cfg.Concurrency,
 		Backoff:      a.cfg.Backoff,
 		BackoffMax:   a.cfg.BackoffMax,
 	})
@@ -39,8 +44,28 @@ func (a *Auditor) runClean(ctx context.Context) (int, error) {
 	result, err := a.cleaner.Run(ctx, cleanerHost{a})
 	if result.Again || err != nil {
 		a.lookAgain(&a.cleanedAt)
+	} else if result.Within > 0 {
+		a.cleanWithin(result.Within)
 	}
 	return result.Worked, err
+}
+
+func (a *Auditor) cleanWithin(d time.Duration) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if sooner := a.Clock().Add(d - a.cfg.CleanEvery); sooner.Before(a.cleanedAt) {
+		a.cleanedAt = sooner
+	}
+}
+
+// checkReceiptsSoon makes the pending receipts due, and reports whether there are any.
+func (a *Auditor) checkReceiptsSoon() bool {
+	if a.cleaner.Receipts().Pending == 0 {
+		return false
+	}
+	a.cleaner.CheckReceiptsSoon()
+	a.lookAgain(&a.cleanedAt)
+	return true
 }
 
 // cleanerHost implements cleaner.Host, which documents its methods.
@@ -75,8 +100,47 @@ func (h cleanerHost) Rewrite(ctx context.Context, batch cleaned.Batch) (cleaner.
 	return cleaner.Rewritten{Idle: r.Idle, Failures: failures}, err
 }
 
-func (h cleanerHost) FooterStore(ctx context.Context) (*objstore.Store, error) {
-	return h.footerStore(ctx, segment.ClassStandard)
+func (h cleanerHost) ChargeRead(ctx context.Context, bytes int64) error {
+	if h.Budget == nil {
+		return nil
+	}
+	return h.Budget.Spend(ctx, bytes, 1)
+}
+
+func (h cleanerHost) CheckBuckets(ctx context.Context) (buckets []cleaner.Bucket) {
+	for _, class := range slices.Sorted(maps.Keys(h.Classes)) {
+		for _, store := range h.Classes[class] {
+			if slices.ContainsFunc(buckets, func(b cleaner.Bucket) bool { return b.Name == store.Name() }) {
+				continue
+			}
+			found, err := h.checkVersions(ctx, store)
+			b := cleaner.Bucket{Name: store.Name(), Versioned: found.kept, Accepted: h.cfg.AcceptVersioned, Detail: found.detail}
+			if err != nil && !found.kept {
+				b.Err = err
+				h.Logger.Warn("could not check a bucket for pending receipts", "store", b.Name, "error", err)
+			}
+			buckets = append(buckets, b)
+		}
+	}
+	return buckets
+}
+
+func (h cleanerHost) MirrorKeys(ctx context.Context) ([]string, error) {
+	ids, err := h.storedKeys(ctx)
+	return keyObjects(ids), err
+}
+
+func (h cleanerHost) ExpireMirrorKeys(ctx context.Context, keys []string) ([]string, error) {
+	grace, err := h.readGrace(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ids := make([]mirrortable.KeyID, len(keys))
+	for i, key := range keys {
+		ids[i], _ = mirror.KeyOfObject(key) // MirrorKeys has returned it
+	}
+	held, err := h.hastenKeys(ctx, ids, grace)
+	return keyObjects(held), err
 }
 
 func (h cleanerHost) CheckClocks(ctx context.Context) error {

@@ -101,13 +101,17 @@ func (a *Auditor) runMirrorKeys(ctx context.Context) (deleted int, err error) {
 	return deleted, failure
 }
 
-// deleteKeys returns the keys that are deleted, also with an error.
-func (a *Auditor) deleteKeys(ctx context.Context, ids []mirrortable.KeyID) (gone []mirrortable.KeyID, _ error) {
+func keyObjects(ids []mirrortable.KeyID) []string {
 	objects := make([]string, len(ids))
 	for i, id := range ids {
 		objects[i] = mirror.KeyObject(id)
 	}
-	results, err := a.del.MirrorKeys(ctx, objects)
+	return objects
+}
+
+// deleteKeys returns the keys that are deleted, also with an error.
+func (a *Auditor) deleteKeys(ctx context.Context, ids []mirrortable.KeyID) (gone []mirrortable.KeyID, _ error) {
+	results, err := a.del.MirrorKeys(ctx, keyObjects(ids))
 	for i, r := range results {
 		if r.Err == nil {
 			gone = append(gone, ids[i])

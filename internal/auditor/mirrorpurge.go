@@ -32,10 +32,7 @@ func (p *purge) checkMirrorKeys(ctx context.Context, grace time.Duration) {
 	waits, err := p.awaitedKeys(ctx)
 	var held []mirrortable.KeyID
 	if err == nil && len(waits) > 0 {
-		held, _, err = mirror.HeldKeys(ctx, p.Catalog)
-	}
-	if err == nil && len(waits) > 0 {
-		err = p.hastenKeys(ctx, waits, held, grace)
+		held, err = p.hastenKeys(ctx, slices.Concat(sortedValues(waits)...), grace)
 	}
 	for name := range p.liveFrom {
 		p.pending[name], p.failed[name] = p.pending[name] || len(waits[name]) > 0, cmp.Or(p.failed[name], err)
@@ -47,13 +44,8 @@ func (p *purge) checkMirrorKeys(ctx context.Context, grace time.Duration) {
 
 // awaitedKeys returns the stored keys that each stream waits for, if any.
 func (p *purge) awaitedKeys(ctx context.Context) (map[string][]mirrortable.KeyID, error) {
-	table := p.Catalog.Mirror()
-	// The keys that a rebuild or disabling the mirror leaves behind have orphan markers.
-	list, used := p.markedKeys, table.Known() != mirrortable.Unused
-	if used {
-		list = func(ctx context.Context) ([]mirrortable.KeyID, error) { return mirror.StoredKeys(ctx, p.Classes) }
-	}
-	stored, err := list(ctx)
+	used := p.Catalog.Mirror().Known() != mirrortable.Unused
+	stored, err := p.storedKeys(ctx)
 	if err != nil || len(stored) == 0 && !used {
 		return nil, err
 	}
@@ -72,8 +64,13 @@ func (p *purge) awaitedKeys(ctx context.Context) (map[string][]mirrortable.KeyID
 	return waits, nil
 }
 
-func (p *purge) markedKeys(ctx context.Context) (ids []mirrortable.KeyID, err error) {
-	page, err := p.Catalog.MarkersOf(ctx, catalog.DutyOrphan, mirror.KeyPrefix, 16)
+// storedKeys returns the mirror keys that the bucket has.
+func (a *Auditor) storedKeys(ctx context.Context) (ids []mirrortable.KeyID, err error) {
+	if a.Catalog.Mirror().Known() != mirrortable.Unused {
+		return mirror.StoredKeys(ctx, a.Classes)
+	}
+	// The keys that a rebuild or disabling the mirror leaves behind have orphan markers.
+	page, err := a.Catalog.MarkersOf(ctx, catalog.DutyOrphan, mirror.KeyPrefix, scanPage)
 	for i := range page {
 		if id, ok := mirror.KeyOfObject(page[i].ID); ok {
 			ids = append(ids, id)
@@ -104,34 +101,39 @@ func (p *purge) keysAtStart(ctx context.Context, name string, stored []mirrortab
 	return slices.DeleteFunc(record.Keys, func(id mirrortable.KeyID) bool { return !slices.Contains(stored, id) }), nil
 }
 
-// hastenKeys starts the deletion of the keys that would otherwise miss the purge's deadline.
-func (p *purge) hastenKeys(ctx context.Context, waits map[string][]mirrortable.KeyID, held []mirrortable.KeyID, grace time.Duration) error {
-	table := p.Catalog.Mirror()
+// hastenKeys starts the deletion of the keys that would otherwise miss a purge's deadline. It returns
+// all keys that a rebuild has kept for an operator.
+func (a *Auditor) hastenKeys(ctx context.Context, ids []mirrortable.KeyID, grace time.Duration) (held []mirrortable.KeyID, _ error) {
+	held, _, err := mirror.HeldKeys(ctx, a.Catalog)
+	if err != nil {
+		return nil, err
+	}
+	table := a.Catalog.Mirror()
 	if table.Known() == mirrortable.Unused {
-		return nil
+		return held, nil
 	}
 	status, err := table.Status(ctx)
 	if err != nil {
-		return err
+		return held, err
 	}
 	var revoke []mirrortable.KeyID
 	seen := map[mirrortable.KeyID]bool{}
-	for _, id := range slices.Concat(sortedValues(waits)...) {
+	for _, id := range ids {
 		if seen[id] || slices.Contains(held, id) {
 			continue
 		}
 		seen[id] = true
 		switch key, registered := status.Key(id); {
 		case !status.Enabled:
-			if err := p.Catalog.Arm(ctx, catalog.DutyOrphan, mirror.KeyObject(id), segment.ClassStandard, 0); err != nil {
-				return err
+			if err := a.Catalog.Arm(ctx, catalog.DutyOrphan, mirror.KeyObject(id), segment.ClassStandard, 0); err != nil {
+				return held, err
 			}
 		case key.Revoked || !key.Retired.IsZero():
 		case !registered || grace < mirrortable.KeyLife: // otherwise its writer replaces it within one grace
 			revoke = append(revoke, id)
 		}
 	}
-	return p.revokeKeys(ctx, table, revoke)
+	return held, a.revokeKeys(ctx, table, revoke)
 }
 
 // resolve ends a stream's purge. A crash in between leaves a record that is still correct.

@@ -46,6 +46,7 @@ func (a *Auditor) Once(ctx context.Context, o OnceOptions) (Summary, error) {
 	a.watchVersioning(ctx)
 	a.forget()
 	a.lookAgain(&a.cleanedAt)
+	rechecked := false
 	for last := a.Clock(); ctx.Err() == nil; {
 		worked := a.round(ctx, o)
 		if worked > 0 {
@@ -55,6 +56,11 @@ func (a *Auditor) Once(ctx context.Context, o OnceOptions) (Summary, error) {
 		d, ok, err := a.soon(ctx, last.Add(o.Linger))
 		if err != nil {
 			a.fail("auditor", "", err)
+		}
+		// The run may have deleted the last copy of a receipt's rows since their check.
+		if err == nil && !ok && !rechecked && a.checkReceiptsSoon() {
+			rechecked = true
+			continue
 		}
 		if err != nil || !ok || a.Wait(ctx, d) != nil {
 			break

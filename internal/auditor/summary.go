@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -55,6 +56,8 @@ type Summary struct {
 	Dead catalog.DeadTotals `json:"dead"`
 	// Cleaning covers all compacted topics, as last read by the clean duty.
 	Cleaning cleaned.Totals `json:"cleaning,omitzero"`
+	// Receipts counts the pending receipts of the deployment, as last read by the clean duty.
+	Receipts erasure.Totals `json:"receipts,omitzero"`
 	// Versioned counts the buckets that keep deleted objects, unless Config.AcceptVersioned is set.
 	Versioned int `json:"versioned_buckets,omitempty"`
 	// Expiring counts the buckets with a lifecycle rule that deletes or archives live objects.

@@ -40,16 +40,23 @@ var errVersioned = errors.New("deleted data stays in the bucket as old versions"
 func (a *Auditor) checkVersioning(ctx context.Context) (caveats []string, err error) {
 	for _, class := range slices.Sorted(maps.Keys(a.Classes)) {
 		for _, store := range a.Classes[class] {
-			caveat, storeErr := a.checkVersions(ctx, store)
-			if err = errors.Join(err, storeErr); caveat != "" {
-				caveats = append(caveats, store.Name()+": "+caveat)
+			found, storeErr := a.checkVersions(ctx, store)
+			if storeErr == nil && found.detail != "" {
+				caveats = append(caveats, store.Name()+": "+found.detail)
 			}
+			err = errors.Join(err, storeErr)
 		}
 	}
 	return caveats, err
 }
 
-func (a *Auditor) checkVersions(ctx context.Context, store *objstore.Store) (caveat string, _ error) {
+// oldVersions is what a bucket does with deleted objects.
+type oldVersions struct {
+	kept   bool
+	detail string // the setting that keeps them, or why some may remain anyway
+}
+
+func (a *Auditor) checkVersions(ctx context.Context, store *objstore.Store) (oldVersions, error) {
 	bounded, cancel := context.WithTimeout(ctx, a.cfg.Lease/3)
 	defer cancel()
 	settings, err := store.Driver().Settings(bounded)
@@ -60,7 +67,7 @@ func (a *Auditor) checkVersions(ctx context.Context, store *objstore.Store) (cav
 	unchecked, unread := unreadSetting(settings)
 	switch {
 	case errors.Is(err, objstore.ErrUnsupported):
-		return "", nil
+		return oldVersions{}, nil
 	case err != nil:
 		return a.unanswered(bounded, store, uncheckedVersioning, err)
 	case !keeps && unread != nil:
@@ -68,26 +75,26 @@ func (a *Auditor) checkVersions(ctx context.Context, store *objstore.Store) (cav
 	case !keeps:
 		a.versioning.enabled.clear(store.Name())
 		if settings.Versioning != "" {
-			return "versioning is suspended, and versions written while it was enabled remain until you remove them", nil
+			return oldVersions{detail: "versioning is suspended, and versions written while it was enabled remain until you remove them"}, nil
 		}
-		return "", nil
+		return oldVersions{}, nil
 	case a.cfg.AcceptVersioned:
-		return kept.caveat, nil
+		return oldVersions{kept: true, detail: kept.caveat}, nil
 	}
 	err = fmt.Errorf("%s has %s: %w; %s, or pass --accept-versioned", store.Name(), kept.setting, errVersioned, kept.fix)
 	a.alarmVersioned(ctx, store.Name(), err)
-	return "", err
+	return oldVersions{kept: true, detail: fmt.Sprintf("it has %s, so %v; %s", kept.setting, errVersioned, kept.fix)}, err
 }
 
 // unanswered tells credentials that may never read the setting from a failure that will pass.
-func (a *Auditor) unanswered(ctx context.Context, store *objstore.Store, unchecked string, cause error) (caveat string, _ error) {
+func (a *Auditor) unanswered(ctx context.Context, store *objstore.Store, unchecked string, cause error) (oldVersions, error) {
 	if !a.versioning.enabled.has(store.Name()) && isPermanent(cause) {
 		// A revoked key is denied too, but cannot read objects either.
 		if _, err := store.Head(ctx, segment.StampKey()); err == nil {
-			return unchecked, nil
+			return oldVersions{detail: unchecked}, nil
 		}
 	}
-	return "", fmt.Errorf("check the versioning of %s: %w", store.Name(), cause)
+	return oldVersions{}, fmt.Errorf("check the versioning of %s: %w", store.Name(), cause)
 }
 
 func (a *Auditor) alarmVersioned(ctx context.Context, name string, cause error) {

@@ -82,8 +82,7 @@ func (w *Writer) upload(body []byte, opt segment.BundleOptions) (*segment.Footer
 	f, err := plan.WriteTo(&obj, opt)
 	x.Must(err)
 	key := segment.SlotKey(w.Chain, w.id)
-	_, err = x.Store.PutOnce(x.Ctx(), key, obj.Bytes(), plan.Meta())
-	x.Must(err)
+	x.putEverywhere(key, obj.Bytes(), plan.Meta())
 	w.id++
 	w.prev = f.Slot.UUID
 	return f, key, int64(obj.Len())

@@ -36,6 +36,7 @@ type Tier struct {
 	T       testing.TB
 	Clock   *Clock
 	Mem     *memstore.Driver
+	Replica *memstore.Driver // nil unless the tier is from NewReplicated
 	Store   *objstore.Store
 	Classes objstore.Classes
 	DB      catalog.Catalog
@@ -67,6 +68,34 @@ func NewOnSQLite(t testing.TB, opt memstore.Options) *Tier {
 	return open(t, opt, true, onSQLite)
 }
 
+// NewReplicated is New with a second bucket, which also gets every slot.
+func NewReplicated(t testing.TB, settled bool) *Tier {
+	t.Helper()
+	x := newTier(t, memstore.Options{}, inMemory)
+	x.Replica = memstore.New(memstore.Options{Clock: x.Clock.Now, MayReadDeleted: func(string) bool { return true }})
+	x.Classes = x.classesOn(x.Store)
+	x.seed(settled)
+	return x
+}
+
+// classesOn returns the tier's buckets, with a store of the caller's as the first.
+func (x *Tier) classesOn(store *objstore.Store) objstore.Classes {
+	set := objstore.Set{store}
+	if x.Replica != nil {
+		set = append(set, x.Open(x.Replica))
+	}
+	return objstore.Classes{string(segment.ClassStandard): set}
+}
+
+// putEverywhere stores an object in each bucket.
+func (x *Tier) putEverywhere(key string, body []byte, meta map[string]string) {
+	x.T.Helper()
+	for _, store := range x.Classes[string(segment.ClassStandard)] {
+		_, err := store.PutOnce(x.Ctx(), key, body, meta)
+		x.Must(err)
+	}
+}
+
 func inMemory(_ testing.TB, clock func() time.Time) (catalog.Catalog, error) {
 	return memory.New(memory.Options{Clock: clock}), nil
 }
@@ -76,6 +105,13 @@ func onSQLite(t testing.TB, clock func() time.Time) (catalog.Catalog, error) {
 }
 
 func open(t testing.TB, opt memstore.Options, settled bool, catalogOf func(testing.TB, func() time.Time) (catalog.Catalog, error)) *Tier {
+	t.Helper()
+	x := newTier(t, opt, catalogOf)
+	x.seed(settled)
+	return x
+}
+
+func newTier(t testing.TB, opt memstore.Options, catalogOf func(testing.TB, func() time.Time) (catalog.Catalog, error)) *Tier {
 	t.Helper()
 	x := &Tier{T: t, Clock: NewClock(), lastNamed: map[string]time.Time{}, Settling: settle.Config{
 		SettleAge: -1, StreamObjectMin: 4 << 10, Workers: 1, TailTarget: 1, PackFan: 64,
@@ -93,7 +129,6 @@ func open(t testing.TB, opt memstore.Options, settled bool, catalogOf func(testi
 		x.check()
 		x.Must(db.Close())
 	})
-	x.seed(settled)
 	x.Clock.around = x.lookAtRefs
 	return x
 }
@@ -119,13 +154,16 @@ func (x *Tier) seed(settled bool) {
 	x.Must(err)
 	stamp, err := segment.EncodeStamp(segment.Stamp{Deployment: settings.Deployment, Class: segment.ClassStandard})
 	x.Must(err)
-	_, err = x.Store.PutOnce(ctx, segment.StampKey(), stamp, nil)
-	x.Must(err)
+	x.putEverywhere(segment.StampKey(), stamp, nil)
+	buckets := []string{"mem"}
+	if x.Replica != nil {
+		buckets = append(buckets, "replica")
+	}
 	_, err = x.DB.SeedReadGrace(ctx, ReadGrace)
 	x.Must(err)
 	_, err = x.DB.SeedOrphanGrace(ctx, OrphanGrace)
 	x.Must(err)
-	_, err = x.DB.EnsureTopology(ctx, catalog.Topology{Epoch: 1, Shards: 1, Class: segment.ClassStandard, Buckets: []string{"mem"}, Settle: settled, State: catalog.TopologyOpen})
+	_, err = x.DB.EnsureTopology(ctx, catalog.Topology{Epoch: 1, Shards: 1, Class: segment.ClassStandard, Buckets: buckets, Settle: settled, State: catalog.TopologyOpen})
 	x.Must(err)
 	x.Writer = Writer{x: x, Chain: segment.Chain{Epoch: 1}, owner: uuid.New(), next: 1, id: 1}
 	row, err := x.DB.AcquireChain(ctx, catalog.Acquire{Chain: x.Chain, Owner: x.owner, Address: "test", Lease: OwnerLease})
@@ -163,7 +201,7 @@ func (x *Tier) Policies() {
 // Settler moves as Settling says.
 func (x *Tier) Settler(store *objstore.Store, cat catalog.Catalog) *settle.Settler {
 	s, err := settle.New(settle.Deps{
-		Catalog: cat, Classes: objstore.Classes{string(segment.ClassStandard): {store}}, Clock: x.Clock.Now,
+		Catalog: cat, Classes: x.classesOn(store), Clock: x.Clock.Now,
 		Logger: Logger(), NewNonce: uuid.NewString, NewUUID: uuid.New,
 	}, x.Settling)
 	x.Must(err)
@@ -185,7 +223,7 @@ func (x *Tier) AuditorOn(id string, cfg auditor.Config, store *objstore.Store, c
 		cfg.GCLeast = x.GCLeast
 	}
 	a, err := auditor.New(auditor.Deps{
-		ID: id, Catalog: cat, Classes: objstore.Classes{string(segment.ClassStandard): {store}},
+		ID: id, Catalog: cat, Classes: x.classesOn(store),
 		Settler: x.Settler(store, cat), Logger: Logger(), Clock: x.Clock.Now, Wait: x.Clock.Wait,
 	}, cfg)
 	x.Must(err)

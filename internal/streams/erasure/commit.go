@@ -158,6 +158,9 @@ func (s Seqs) split(sizeBytes int) []Seqs {
 	return append(parts, b.Seqs())
 }
 
+// ExceedsBound reports whether old pages should be dropped.
+func (h Head) ExceedsBound() bool { return h.Bytes > keptBytes }
+
 // PrepareDrop returns conditional changes that delete the oldest pages while all exceed 32 MiB. A page
 // stays unless each of its entries is a day old and has a serial of at most through.
 func PrepareDrop(ctx context.Context, state catalog.StateStore, through uint64) ([]catalog.StateChange, error) {
@@ -166,7 +169,7 @@ func PrepareDrop(ctx context.Context, state catalog.StateStore, through uint64) 
 	if err != nil {
 		return nil, err
 	}
-	if head.Bytes <= keptBytes {
+	if !head.ExceedsBound() {
 		return nil, nil
 	}
 	pages, err := state.ListState(ctx, PageKeys, "", catalog.Unpaged)

@@ -113,11 +113,7 @@ func (r *abortRound) read(ctx context.Context) (err error) {
 	if r.Round, err = cleaned.LoadRound(ctx, r.state); err != nil {
 		return err
 	}
-	if err := r.load(ctx); err != nil {
-		return err
-	}
-	r.timing.Now, err = r.trustedNow(ctx)
-	return err
+	return r.begin(ctx)
 }
 
 // step returns the current step if that has to wait.

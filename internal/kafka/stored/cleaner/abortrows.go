@@ -9,9 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/bucket/objread"
-	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/segment"
@@ -30,9 +28,10 @@ func (r *abortRound) eachBatch(ctx context.Context, skip map[string]bool, visit 
 	if err := r.loadAborts(ctx); err != nil {
 		return err
 	}
+	aborted := func(_ segment.Epoch, row *segment.Row) bool { return r.numbers[transactionOf(row)] }
 	shards := map[segment.Shard][]*candidate{}
 	for _, stream := range slices.Sorted(maps.Keys(r.after)) {
-		p, shard := &candidate{partitionMemory: new(partitionMemory)}, segment.Shard(0)
+		p, shard := &candidate{partitionMemory: new(partitionMemory), dead: aborted}, segment.Shard(0)
 		p.Stream.Name, p.After, p.Reason = stream, r.after[stream], ByAbort
 		for _, c := range r.chainsOf(stream) {
 			if shard = c.Shard; r.Ends[c.String()] > 1 {
@@ -81,32 +80,12 @@ func (r *abortRound) rewriteAborted(ctx context.Context) (done bool, _ error) {
 
 // rewriteBatch sets the Err of each partition that has to be tried again.
 func (r *abortRound) rewriteBatch(ctx context.Context, s *shardPass) error {
-	if err := s.planSettled(ctx, s.partitions); err != nil {
+	if err := s.removeDead(ctx); err != nil {
 		return err
-	}
-	var planned []*Partition
-	for _, p := range s.partitions {
-		if p.slot != nil {
-			p.Err = fmt.Errorf("%w: its slots are not settled yet", catalog.ErrConflict)
-		} else if p.Err == nil {
-			planned = append(planned, &p.Partition)
-		}
-	}
-	report, err := r.host.Rewrite(ctx, cleaned.Batch{
-		Holder: catalog.Holder{Duty: Duty, ID: s.id, Owner: r.ID},
-		Decide: func(ctx context.Context, scan cleaned.Scanner) ([]cleaned.Rewrite, error) {
-			return findAborted(ctx, scan, planned, r.numbers)
-		},
-		Allow: func(context.Context) error { return r.Monitor.Stale() },
-	})
-	if err != nil {
-		return err
-	} else if report.Idle != "" {
-		return fmt.Errorf("%w: another auditor is cleaning %s", catalog.ErrConflict, s.id)
 	}
 	lost := map[string]bool{}
 	for _, p := range s.partitions {
-		if p.Err = cmp.Or(p.Err, report.Failures[p.Stream.Name]); p.Err != nil {
+		if p.Err != nil {
 			if r.isDamaged(p) {
 				r.host.CheckForLoss(ctx, p.Err)
 				lost[p.Stream.Name], p.Err = true, nil
@@ -117,9 +96,10 @@ func (r *abortRound) rewriteBatch(ctx context.Context, s *shardPass) error {
 			lost[p.Stream.Name] = true
 		}
 	}
-	if len(lost) > 0 { // those rows could be restored
-		_, err = r.changeAborts(ctx, lost, true, (*txn.Update).MakeVoid)
+	if len(lost) == 0 {
+		return nil
 	}
+	_, err := r.changeAborts(ctx, lost, true, (*txn.Update).MakeVoid) // those rows could be restored
 	return err
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/recovery/witness"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -37,6 +38,8 @@ type Config struct {
 	TombstoneLag time.Duration
 	// KeyBytes bounds the memory for keys.
 	KeyBytes int64
+	// Concurrency is how many objects the check of receipts reads at once.
+	Concurrency int
 	// Backoff and BackoffMax bound the pause of a partition that failed.
 	Backoff, BackoffMax time.Duration
 }
@@ -53,6 +56,7 @@ type Cleaner struct {
 	mu         sync.Mutex // the fields below
 	lastTotals cleaned.Totals
 	totalsAt   time.Time
+	receipts   erasure.Totals
 }
 
 // New returns a Cleaner. It does no I/O.
@@ -69,6 +73,7 @@ func (c *Cleaner) Reset() {
 		partitions: map[string]*partitionMemory{},
 		drained:    map[segment.Chain]time.Time{},
 		outcomes:   txn.NewOutcomes(c.Catalog),
+		receipts:   receiptsMemory{byID: map[string]*receiptMemory{}},
 	}
 	c.memory.outcomes.Partial = true
 }
@@ -79,12 +84,15 @@ type Result struct {
 	Worked int
 	// Again means that more work is ready, so the next pass should not wait for its schedule.
 	Again bool
+	// Within, unless it is zero, is the longest that the next pass should wait.
+	Within time.Duration
 }
 
-// Run checks the partitions of compacted topics, shard by shard, and cleans those that are due.
-// It then continues the removal of aborted rows.
+// Run removes erased rows and checks the pending receipts. It then checks the partitions of compacted
+// topics, shard by shard, cleans those that are due, and continues the removal of aborted rows.
 func (c *Cleaner) Run(ctx context.Context, host Host) (Result, error) {
 	p := &pass{Cleaner: c, host: host, state: c.Catalog, drained: map[segment.Chain]bool{}}
+	p.runErasures(ctx)
 	err := p.run(ctx)
 	if errors.Is(err, ErrHeld) {
 		return p.result, nil // the host has reported it
@@ -101,6 +109,27 @@ func (c *Cleaner) Totals() cleaned.Totals {
 		t.BehindSeconds += c.Clock().Sub(c.totalsAt).Seconds()
 	}
 	return t
+}
+
+// Receipts counts the pending receipts as a pass last read them.
+func (c *Cleaner) Receipts() erasure.Totals {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.receipts
+}
+
+func (c *Cleaner) setReceipts(t erasure.Totals) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.receipts = t
+}
+
+// CheckReceiptsSoon makes the next pass check every pending receipt. It must not overlap Run.
+func (c *Cleaner) CheckReceiptsSoon() {
+	c.memory.receipts.next = time.Time{}
+	for _, m := range c.memory.receipts.byID {
+		m.next = time.Time{}
+	}
 }
 
 func (c *Cleaner) setTotals(t cleaned.Totals) {

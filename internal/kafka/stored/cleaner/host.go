@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
-	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -13,10 +12,11 @@ import (
 var ErrHeld = errors.New("cleaning is paused")
 
 // Host is everything that cleaning needs from the auditor. It knows nothing about topics, keys or
-// transactions. A pass calls it from one goroutine at a time.
+// transactions. A pass calls it from one goroutine at a time, except for ChargeRead.
 type Host interface {
 	Mover
 	Deadlines
+	Remains
 	Reporter
 }
 
@@ -28,8 +28,8 @@ type Mover interface {
 	// Rewrite runs a batch under its lease. Unless it fails or is idle, every rewrite is committed
 	// whose stream is not in Rewritten.Failures.
 	Rewrite(ctx context.Context, batch cleaned.Batch) (Rewritten, error)
-	// FooterStore charges one footer read to the budget, and returns the store of settled objects.
-	FooterStore(ctx context.Context) (*objstore.Store, error)
+	// ChargeRead waits until the budget allows one request for some bytes.
+	ChargeRead(ctx context.Context, bytes int64) error
 }
 
 // Rewritten is the result of Mover.Rewrite.
@@ -53,6 +53,28 @@ type Deadlines interface {
 	// FirstSlots returns a lookup of the first seq in a chain's stored slots, or of its next seq if
 	// it has none. The lookup reads each chain once.
 	FirstSlots() func(context.Context, segment.Chain) (segment.Seq, error)
+}
+
+// Remains finds what can outlast the objects that held some rows.
+type Remains interface {
+	// CheckBuckets requests the versioning of every bucket.
+	CheckBuckets(ctx context.Context) []Bucket
+	// MirrorKeys lists the objects of the mirror's keys.
+	MirrorKeys(ctx context.Context) ([]string, error)
+	// ExpireMirrorKeys has some of those deleted by the deadline of a purge. It returns the ones that
+	// wait for an operator instead.
+	ExpireMirrorKeys(ctx context.Context, keys []string) (held []string, err error)
+}
+
+// Bucket is whether a bucket keeps deleted objects.
+type Bucket struct {
+	Name string
+	// Versioned means that it does, and Accepted that the operator allows it.
+	Versioned, Accepted bool
+	// Detail describes that setting. Without Versioned, it is a caveat or empty.
+	Detail string
+	// Err is why the bucket could not be checked.
+	Err error
 }
 
 // Reporter updates the auditor's status and metrics during a pass, which can take long.

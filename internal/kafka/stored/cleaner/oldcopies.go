@@ -94,30 +94,14 @@ func (s *shardPass) listCopies(ctx context.Context, streams, packs map[string]bo
 	if err != nil {
 		return nil, err
 	}
-	left, prefixes := listedPerPartition*len(streams), slices.Sorted(maps.Keys(packs))
-	for o, err := range set.First().List(ctx, segment.ObjPrefix, "") {
-		if err != nil {
-			return nil, err
-		}
-		if left--; left < 0 {
-			objects, prefixes = nil, append(prefixes, slices.Sorted(maps.Keys(streams))...)
-			break
-		}
-		if parts := strings.SplitAfterN(o.Key, "/", 4); len(parts) == 4 && streams[strings.TrimSuffix(o.Key, parts[3])] {
-			objects = append(objects, o)
-		}
+	if objects, err = listUnder(ctx, set.First(), streams, packs); err != nil {
+		return nil, err
 	}
-	for _, prefix := range prefixes {
-		for o, err := range set.First().List(ctx, prefix, "") {
-			if err != nil {
-				return nil, err
-			}
-			objects = append(objects, o)
-		}
+	tracked, err := trackedKeys(ctx, s.Catalog, sortedPrefixes(streams, packs))
+	if err != nil {
+		return nil, err
 	}
-	searched := slices.AppendSeq(slices.Collect(maps.Keys(streams)), maps.Keys(packs))
-	slices.Sort(searched)
-	unlisted, err := findUnlisted(ctx, s.Catalog, set.First(), searched, objects)
+	unlisted, err := findUnlisted(ctx, set.First(), tracked, objects)
 	if err != nil {
 		return nil, err
 	}
@@ -125,11 +109,49 @@ func (s *shardPass) listCopies(ctx context.Context, streams, packs map[string]bo
 	if err := backdateMoved(ctx, set.First(), objects, cleaned, s.copyWindow()); err != nil {
 		return nil, err
 	}
-	slices.SortFunc(objects, func(a, b objstore.Info) int { return strings.Compare(a.Key, b.Key) })
+	sortByKey(objects)
 	return slices.DeleteFunc(objects, func(o objstore.Info) bool {
 		_, err := segment.ParseKey(o.Key) // a rebuild ignores other keys
 		return err != nil
 	}), nil
+}
+
+// listUnder lists some directories of stream objects, and some other prefixes. A directory is that of
+// one stream, or the one above it.
+func listUnder(ctx context.Context, store *objstore.Store, dirs, others map[string]bool) (objects []objstore.Info, _ error) {
+	left, prefixes := listedPerPartition*len(dirs), slices.Sorted(maps.Keys(others))
+	for o, err := range store.List(ctx, segment.ObjPrefix, "") {
+		if err != nil {
+			return nil, err
+		}
+		if left--; left < 0 {
+			objects, prefixes = nil, append(prefixes, slices.Sorted(maps.Keys(dirs))...)
+			break
+		}
+		parts := strings.SplitAfterN(o.Key, "/", 4)
+		if len(parts) == 4 && (dirs[parts[0]+parts[1]] || dirs[strings.TrimSuffix(o.Key, parts[3])]) {
+			objects = append(objects, o)
+		}
+	}
+	for _, prefix := range prefixes {
+		for o, err := range store.List(ctx, prefix, "") {
+			if err != nil {
+				return nil, err
+			}
+			objects = append(objects, o)
+		}
+	}
+	return objects, nil
+}
+
+func sortedPrefixes(dirs, others map[string]bool) []string {
+	prefixes := slices.AppendSeq(slices.Collect(maps.Keys(dirs)), maps.Keys(others))
+	slices.Sort(prefixes)
+	return prefixes
+}
+
+func sortByKey(objects []objstore.Info) {
+	slices.SortFunc(objects, func(a, b objstore.Info) int { return strings.Compare(a.Key, b.Key) })
 }
 
 // check keeps the tombstones that follow an unreferenced chunk of an object.
@@ -160,11 +182,14 @@ func (s *copySearch) check(ctx context.Context, o *objstore.Info) error {
 
 // checkCopy expedites the deletion of an object if any of its chunks is old.
 func (s *shardPass) checkCopy(ctx context.Context, key string, isOld func(*segment.Chunk) bool) error {
-	store, err := s.host.FooterStore(ctx)
+	set, err := s.Classes.Set(string(segment.ClassStandard))
 	if err != nil {
 		return err
 	}
-	tail, err := objread.Footer(ctx, store, objread.Object{Key: key})
+	if err := s.host.ChargeRead(ctx, segment.TailBytes); err != nil {
+		return err
+	}
+	tail, err := objread.Footer(ctx, set.First(), objread.Object{Key: key})
 	if errors.Is(err, objstore.ErrNotFound) {
 		return nil
 	} else if err != nil {
@@ -190,19 +215,32 @@ func (p *candidate) isCurrent(key string, c *segment.Chunk) bool {
 	return last.Less(first) || i < len(p.Plan.Refs) && p.Plan.Refs[i].Key == key && !first.Less(p.Plan.Refs[i].FirstPos())
 }
 
-// expedite has an object rewritten now if other rows keep it alive.
+// expedite is expediteTracked with a warning about an object that no job will delete.
 func (s *shardPass) expedite(ctx context.Context, key string, bytes int64) error {
-	if refs, err := s.Catalog.Liveness(ctx, key); err != nil {
+	tracked, err := s.expediteTracked(ctx, key, bytes)
+	if err != nil {
 		return err
-	} else if len(refs) > 0 {
+	}
+	if !tracked {
+		s.Logger.Warn("an untracked object may hold replaced or aborted records, so their tombstones and aborts are kept; run strandline auditor --once --sweep", "key", key)
+	}
+	return nil
+}
+
+// expediteTracked has an object rewritten now if other rows keep it alive. It reports whether a job will delete it.
+func (s *shardPass) expediteTracked(ctx context.Context, key string, bytes int64) (tracked bool, _ error) {
+	refs, err := s.Catalog.Liveness(ctx, key)
+	if err != nil {
+		return false, err
+	}
+	if len(refs) > 0 {
 		s.result.Worked++
-		return s.host.ExpireObject(ctx, key, bytes, true)
+		return true, s.host.ExpireObject(ctx, key, bytes, true)
 	}
 	for _, duty := range []catalog.Duty{catalog.DutyReapCheck, catalog.DutyOrphan} {
 		if _, err := s.Catalog.Marker(ctx, duty, key); !errors.Is(err, catalog.ErrNotFound) {
-			return err // nil if that job will delete the object
+			return err == nil, err
 		}
 	}
-	s.Logger.Warn("an untracked object may hold replaced or aborted records, so their tombstones and aborts are kept; run strandline auditor --once --sweep", "key", key)
-	return nil
+	return false, nil
 }

@@ -19,11 +19,12 @@ type Reason string
 
 // The reasons.
 const (
-	NotDue   Reason = ""
-	ByRatio  Reason = "dirty ratio"
-	ByLag    Reason = "maximum lag"
-	ByExpiry Reason = "expired tombstones"
-	ByAbort  Reason = "aborted rows"
+	NotDue    Reason = ""
+	ByRatio   Reason = "dirty ratio"
+	ByLag     Reason = "maximum lag"
+	ByExpiry  Reason = "expired tombstones"
+	ByAbort   Reason = "aborted rows"
+	ByErasure Reason = "erased rows"
 	// BySearch cleans only if the dirty rows include a tombstone.
 	BySearch Reason = "tombstone deadline"
 )
@@ -49,7 +50,7 @@ type Partition struct {
 	// Plan has the refs from the first live row up to Eligible, or up to the first one in a slot.
 	Plan   catalog.Plan
 	Reason Reason
-	// After limits Plan to later rows. It is zero unless the reason is ByAbort.
+	// After limits Plan to later rows. It is zero unless the reason is ByAbort or ByErasure.
 	After    segment.Pos
 	Outcomes Outcomes
 	// Awaited are open transactions that stopped Decide. Another cleaning gains little until all have ended.

@@ -23,6 +23,8 @@ type memory struct {
 	drained    map[segment.Chain]time.Time // where settling is off
 	outcomes   *txn.Outcomes
 	aborts     abortMemory
+	erased     erasedMemory
+	receipts   receiptsMemory
 }
 
 // pass is one pass of the duty.
@@ -38,6 +40,20 @@ type pass struct {
 	outcomes Outcomes
 	totals   cleaned.Totals
 	result   Result
+}
+
+// runErasures reports the failure of a step as that of an item, so that it holds up no other step.
+func (c *pass) runErasures(ctx context.Context) {
+	c.reportStep(ctx, erasedItem, c.removeErased(ctx))
+	c.reportStep(ctx, receiptsItem, c.checkReceipts(ctx))
+}
+
+func (c *pass) reportStep(ctx context.Context, item string, err error) {
+	if err == nil || errors.Is(err, ErrHeld) || ctx.Err() != nil {
+		return
+	}
+	c.Logger.Warn("a step of erasing failed and will be retried", "step", item, "error", err)
+	c.host.SetError(item, err)
 }
 
 func (c *pass) run(ctx context.Context) error {

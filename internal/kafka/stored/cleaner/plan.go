@@ -67,14 +67,13 @@ func (s *shardPass) drainChain(ctx context.Context, c segment.Chain) error {
 // plan reads each partition's refs up to the first one in a slot.
 func (s *shardPass) plan(ctx context.Context, partitions []*candidate) error {
 	for _, p := range partitions {
-		p.Plan, p.slot, p.Err = catalog.Plan{}, nil, nil
+		p.Plan, p.slot, p.Err, p.listed = catalog.Plan{}, nil, nil, 0
 	}
 	for len(partitions) > 0 {
 		requests := make([]catalog.PlanRequest, len(partitions))
 		for i, p := range partitions {
-			n := len(p.Plan.Refs)
-			if requests[i] = (catalog.PlanRequest{Stream: p.Stream.Name, To: p.PlanThrough(), Limit: planRefs + n}); n > 0 {
-				requests[i].From = p.Plan.Refs[n-1].LastPos().Next()
+			if requests[i] = (catalog.PlanRequest{Stream: p.Stream.Name, To: p.PlanThrough(), Limit: planRefs + p.listed}); p.listed > 0 {
+				requests[i].From = p.next
 			} else if p.After != (segment.Pos{}) {
 				requests[i].From = p.After.Next()
 			}
@@ -95,17 +94,23 @@ func (s *shardPass) plan(ctx context.Context, partitions []*candidate) error {
 }
 
 func (p *candidate) addPage(page *catalog.Plan, from segment.Pos) (more bool) {
-	if len(p.Plan.Refs) > 0 && len(page.Refs) > 0 && page.Refs[0].FirstPos().Less(from) {
+	if p.listed > 0 && len(page.Refs) > 0 && page.Refs[0].FirstPos().Less(from) {
 		p.Err = fmt.Errorf("%w: its objects were merged while they were listed", catalog.ErrConflict)
 		return false
 	}
-	if i := slices.IndexFunc(page.Refs, func(r catalog.Ref) bool { return r.IsSlot() }); i >= 0 {
-		p.slot, page.Refs = new(page.Refs[i]), page.Refs[:i]
+	if n := len(page.Refs); n > 0 {
+		p.listed, p.next = p.listed+n, page.Refs[n-1].LastPos().Next()
+	}
+	more = page.More
+	if p.erased != nil {
+		page.Refs = p.keepErased(page.Refs)
+	} else if i := slices.IndexFunc(page.Refs, func(r catalog.Ref) bool { return r.IsSlot() }); i >= 0 {
+		p.slot, page.Refs, more = new(page.Refs[i]), page.Refs[:i], false
 	}
 	if p.Plan.Cuts == nil {
 		p.Plan.Stream, p.Plan.LiveFrom, p.Plan.Cuts = page.Stream, page.LiveFrom, map[segment.Epoch]segment.Pos{}
 	}
 	maps.Copy(p.Plan.Cuts, page.Cuts)
 	p.Plan.Refs = slices.DeleteFunc(append(p.Plan.Refs, page.Refs...), func(r catalog.Ref) bool { return r.Dead(p.Plan.LiveIn(r.Epoch)) })
-	return page.More && p.slot == nil
+	return more
 }

@@ -30,13 +30,19 @@ const (
 	keptRaced = "raced"
 )
 
-// candidate is a partition of a compacted topic during one pass.
+// candidate is a partition of a compacted topic, or a stream with aborted or erased rows, during one pass.
 type candidate struct {
 	Partition
 	*partitionMemory
 	key   string
 	saved []byte       // the record as the catalog has it
 	slot  *catalog.Ref // the one that ended the plan
+
+	listed int         // the refs that the plan's queries have returned
+	next   segment.Pos // after the last of them
+
+	dead   func(segment.Epoch, *segment.Row) bool // for removeDead
+	erased erasedRows                             // if set, the plan has only the refs that overlap these
 }
 
 type partitionMemory struct {
@@ -253,6 +259,14 @@ func (s *shardPass) noteResult(ctx context.Context, p *candidate) {
 		p.failed = pause{p.failed.fails + 1, s.Clock().Add(objstore.Backoff(p.failed.fails, s.cfg.Backoff, s.cfg.BackoffMax, err))}
 	}
 	p.races = 0
+}
+
+// passWithin asks for the next pass before its schedule.
+func (c *pass) passWithin(d time.Duration) {
+	d = max(d, time.Nanosecond)
+	if c.result.Within == 0 || d < c.result.Within {
+		c.result.Within = d
+	}
 }
 
 // again makes the next pass follow at once.

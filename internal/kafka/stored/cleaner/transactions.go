@@ -1,7 +1,6 @@
 package cleaner
 
 import (
-	"context"
 	"slices"
 
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
@@ -51,37 +50,4 @@ func (p *Partition) catchUp() {
 	case !stopped && len(p.Awaited) > 0:
 		p.Stopped = p.Eligible
 	}
-}
-
-// findAborted reads the planned rows of partitions of any topic, and returns rewrites of the refs that
-// have rows of some transactions. A partition that cannot be read gets its Err set.
-func findAborted(ctx context.Context, scan cleaned.Scanner, partitions []*Partition, aborted map[txn.Number]bool) (rewrites []cleaned.Rewrite, _ error) {
-	dead := func(_ segment.Epoch, row *segment.Row) bool { return aborted[transactionOf(row)] }
-	scans := make([]*cleaned.Scan, len(partitions))
-	for i, p := range partitions {
-		p.refs = make([]refCount, len(p.Plan.Refs))
-		scans[i] = &cleaned.Scan{Plan: p.Plan, After: p.After, Visit: func(ref int, row *segment.Row) bool {
-			if dead(0, row) {
-				p.refs[ref].dead++
-			}
-			return true
-		}}
-	}
-	if err := scan(ctx, scans); err != nil {
-		return nil, err
-	}
-	for i, p := range partitions {
-		if p.Err = scans[i].Err; p.Err != nil || p.DeadRows() == 0 {
-			continue
-		}
-		w := cleaned.Rewrite{Plan: p.Plan, Dead: dead}
-		w.Plan.Refs = nil
-		for k, r := range p.Plan.Refs {
-			if n := p.refs[k].dead; n > 0 {
-				w.Plan.Refs, w.KeptBytes = append(w.Plan.Refs, r), w.KeptBytes+r.Bytes-r.Bytes/int64(r.Rows)*int64(n)
-			}
-		}
-		rewrites = append(rewrites, w)
-	}
-	return rewrites, nil
 }

@@ -22,12 +22,9 @@ import (
 // trackedPage is how many intents or markers one query returns.
 const trackedPage = 1000
 
-// findUnlisted returns the tracked objects under some sorted prefixes that exist, but that a listing lacks.
-func findUnlisted(ctx context.Context, cat catalog.Inspector, store *objstore.Store, prefixes []string, listed []objstore.Info) ([]objstore.Info, error) {
-	keys, err := trackedKeys(ctx, cat, prefixes)
-	if err != nil {
-		return nil, err
-	}
+// findUnlisted returns the tracked objects that exist in a store, but that its listing lacks.
+func findUnlisted(ctx context.Context, store *objstore.Store, tracked map[string]bool, listed []objstore.Info) ([]objstore.Info, error) {
+	keys := maps.Clone(tracked)
 	for i := range listed {
 		delete(keys, listed[i].Key)
 	}
@@ -46,19 +43,27 @@ func findUnlisted(ctx context.Context, cat catalog.Inspector, store *objstore.St
 	return found, nil
 }
 
-// trackedKeys returns the keys under some sorted prefixes whose objects may have rows that no ref serves.
-func trackedKeys(ctx context.Context, cat catalog.Inspector, prefixes []string) (map[string]bool, error) {
-	keys := map[string]bool{}
+// pendingUploads returns the intents under some sorted prefixes. The store has confirmed the deletion
+// of a burned key, so those are left out.
+func pendingUploads(ctx context.Context, cat catalog.Inspector, prefixes []string) ([]catalog.Intent, error) {
 	intents, err := rowsUnder(prefixes, func(in catalog.Intent) string { return in.Key }, func(after string) ([]catalog.Intent, error) {
 		return cat.Intents(ctx, after, trackedPage)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list pending uploads: %w", err)
 	}
+	return slices.DeleteFunc(intents, func(in catalog.Intent) bool { return in.State == catalog.IntentBurned }), nil
+}
+
+// trackedKeys returns the keys under some sorted prefixes whose objects may have rows that no ref serves.
+func trackedKeys(ctx context.Context, cat catalog.Inspector, prefixes []string) (map[string]bool, error) {
+	intents, err := pendingUploads(ctx, cat, prefixes)
+	if err != nil {
+		return nil, err
+	}
+	keys := map[string]bool{}
 	for i := range intents {
-		if intents[i].State != catalog.IntentBurned { // the store has confirmed the deletion of a burned key
-			keys[intents[i].Key] = true
-		}
+		keys[intents[i].Key] = true
 	}
 	for _, duty := range []catalog.Duty{catalog.DutyReapCheck, catalog.DutyDeadBytes} {
 		markers, err := rowsUnder(prefixes, func(m catalog.Marker) string { return m.ID }, func(after string) ([]catalog.Marker, error) {
