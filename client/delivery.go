@@ -26,6 +26,8 @@ type pendingAppend struct {
 
 	// The fields below belong to a MultiAppender.
 	shard         segment.Shard // as expected
+	memory        int           // what keeping the append takes
+	plannedSize   bodySize      // set by nextRequest, because measuring reads every payload
 	firstOfStream bool
 	oneTime       bool   // see chooseProducers
 	producer      string // and sequence, of the last attempt

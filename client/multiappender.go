@@ -111,6 +111,7 @@ func (m *MultiAppender) pending(rows map[string][]segment.Row) ([]*pendingAppend
 			p.to, p.firstOfStream = &Appender{client: m.client, stream: stream, options: m.options}, true
 			m.streams[stream] = p.to
 		}
+		p.memory = appendMemory + rowMemory*len(p.rows) + dataBytes(p.rows)
 		todo[i] = p
 	}
 	return todo, nil

@@ -33,7 +33,12 @@ func sizeOf(stream string, rows []segment.Row, o *AppendOptions) bodySize {
 	}
 }
 
-func (p *pendingAppend) size() bodySize { return sizeOf(p.to.stream, p.rows, &p.to.options) }
+func (p *pendingAppend) size() bodySize {
+	if p.plannedSize != (bodySize{}) {
+		return p.plannedSize
+	}
+	return sizeOf(p.to.stream, p.rows, &p.to.options)
+}
 
 // dataBytes counts payloads and transaction IDs.
 func dataBytes(rows []segment.Row) (n int) {
@@ -92,7 +97,8 @@ func nextRequest(appends []*pendingAppend) []*pendingAppend {
 	appends = appends[:min(len(appends), multiStreams)]
 	var size bodySize
 	for i, p := range appends {
-		if size = size.plus(p.size()); i > 0 && size.bytes() > proxyBodyBytes {
+		p.plannedSize = p.size()
+		if size = size.plus(p.plannedSize); i > 0 && size.bytes() > proxyBodyBytes {
 			return appends[:i]
 		}
 	}

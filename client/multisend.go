@@ -96,7 +96,7 @@ func (m *MultiAppender) addToGroup(batch []*pendingAppend) {
 
 func memoryOf(appends []*pendingAppend) (n int) {
 	for _, p := range appends {
-		n += appendMemory + rowMemory*len(p.rows) + dataBytes(p.rows)
+		n += p.memory
 	}
 	return n
 }

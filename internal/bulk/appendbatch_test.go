@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -21,6 +23,7 @@ func fullBatch(t *testing.T, limit int, streamOf func(line int) int) *rowBatch {
 		stopOnError(t, b.add([]byte(strconv.Itoa(streamOf(line))), row, line))
 		b.inputBytes += 1024
 	}
+	b.group()
 	return b
 }
 
@@ -30,7 +33,7 @@ func TestBatchGrowsWithStreamsAndSpeed(t *testing.T) {
 	for name, x := range map[string]struct{ streams, limit, wantMiB int }{
 		"one stream":      {1, fast, 1},
 		"some streams":    {100, fast, 6},
-		"many streams":    {20_000, fast, 39},
+		"many streams":    {20_000, fast, 59},
 		"first batch":     {20_000, 0, 1},
 		"second batch":    {20_000, nextBatchLimit(batchBytes, time.Millisecond), 8},
 		"after a trickle": {20_000, nextBatchLimit(1000, time.Microsecond), 1},
@@ -40,6 +43,37 @@ func TestBatchGrowsWithStreamsAndSpeed(t *testing.T) {
 		if b.bodyBytes>>20 != x.wantMiB || len(b.rounds) != 1 {
 			t.Errorf("%s: %d bytes in %d rounds, want %d MiB in one", name, b.bodyBytes, len(b.rounds), x.wantMiB)
 		}
+	}
+}
+
+func TestBatchKeepsEachStreamsRowsInOrder(t *testing.T) {
+	t.Parallel()
+	b, padding := &rowBatch{}, make([]byte, 200)
+	for _, streams := range []int{3 * cachedStreams, 1, 7, cachedStreams + 2, 1} { // each batch reuses the last one's memory
+		want := map[string][]int64{}
+		for line := 1; line <= 20_001; line++ {
+			stream := strconv.Itoa(line / 3 % 2 * line % streams) // stream 0 has half of the lines, and several rounds
+			stopOnError(t, b.add([]byte(stream), &segment.Row{Time: int64(line), Payload: padding}, line))
+			want[stream] = append(want[stream], int64(line))
+		}
+		if err := b.add([]byte("~reserved"), &segment.Row{}, 20_002); err == nil {
+			t.Errorf("%d streams: an invalid name was accepted", streams)
+		}
+		next := b.group()
+		stopOnError(t, next.add([]byte("later"), &segment.Row{}, 1))
+		got := map[string][]int64{}
+		for _, s := range slices.Concat(b.rounds...) {
+			if s.bodyBytes > batchBytes || int64(s.line) != s.rows[0].Time {
+				t.Errorf("%d streams: %d bytes from line %d start with line %d", streams, s.bodyBytes, s.line, s.rows[0].Time)
+			}
+			for _, row := range s.rows {
+				got[s.stream] = append(got[s.stream], row.Time)
+			}
+		}
+		if !maps.EqualFunc(got, want, slices.Equal) || b.line != 1 || b.last != 20_001 {
+			t.Errorf("%d streams: the appends of lines %d to %d differ from the input", streams, b.line, b.last)
+		}
+		b = next.group()
 	}
 }
 

@@ -18,6 +18,9 @@ const (
 	blockBytes = 64 << 10
 	// chunkBytes keeps the input that is read but in no batch small.
 	chunkBytes = 4 * blockBytes
+	// backlogPause is how long lines wait for the next block after a full one, which suggests a backlog.
+	// A backlog's first lines would otherwise wait for an acknowledgement, or an upload, of their own.
+	backlogPause = 2 * time.Millisecond
 	// After a signal, input is read until its pauses add up to drainPause, or for drainBytes more bytes:
 	// the read-ahead plus the largest pipe. Lines that were written before the signal are then sent.
 	drainPause = 200 * time.Millisecond
@@ -68,9 +71,9 @@ func readBlocks(r io.Reader, out chan<- block, done <-chan struct{}) {
 }
 
 // readChunks splits the input into chunks of at most most bytes; a longer line is a chunk of its
-// own. Complete lines are offered at once and accumulate only while the receiver is busy. If most
-// exceeds batchBytes the input is a single append, and is not offered early. The last chunk has
-// an error, which is the cause of ctx after a signal.
+// own. Complete lines are offered at once or after backlogPause, and then accumulate while the receiver
+// is busy. If most exceeds batchBytes the input is a single append, and is not offered early. The last
+// chunk has an error, which is the cause of ctx after a signal.
 func readChunks(ctx context.Context, r io.Reader, split rowformat.Splitter, most int, out chan<- chunk) {
 	defer close(out)
 	sending, stop := graced(ctx, finishTime)
@@ -78,6 +81,7 @@ func readChunks(ctx context.Context, r io.Reader, split rowformat.Splitter, most
 	blocks := make(chan block, batchBytes/blockBytes)
 	go readBlocks(r, blocks, sending.Done())
 	s := lineSplitter{most: most, input: split, drainLeft: drainBytes, pauseLeft: drainPause}
+	var backlogEnds <-chan time.Time // nil unless the last block was full
 	for {
 		full := s.fill()
 		if !full && ctx.Err() != nil {
@@ -87,12 +91,18 @@ func readChunks(ctx context.Context, r io.Reader, split rowformat.Splitter, most
 		input, output, signal := blocks, out, ctx.Done()
 		if full {
 			input, signal = nil, nil
-		} else if len(s.chunk.records) == 0 || most > batchBytes || len(blocks) > 0 {
+		} else if len(s.chunk.records) == 0 || most > batchBytes || len(blocks) > 0 || backlogEnds != nil {
 			output = nil
 		}
 		select {
 		case b := <-input:
 			s.add(b, context.Cause(ctx))
+			backlogEnds = nil
+			if len(b.data) == blockBytes {
+				backlogEnds = time.After(backlogPause)
+			}
+		case <-backlogEnds:
+			backlogEnds = nil
 		case output <- s.chunk:
 			if s.chunk.err != nil {
 				return

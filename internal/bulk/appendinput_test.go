@@ -11,6 +11,7 @@ import (
 	"testing"
 	"testing/iotest"
 	"testing/synctest"
+	"time"
 
 	"github.com/strandline/strandline/internal/rowformat"
 )
@@ -120,6 +121,34 @@ func FuzzReadChunks(f *testing.F) {
 		}
 		if string(got) != in {
 			t.Errorf("got %q, want %q", got, in)
+		}
+	})
+}
+
+func TestBacklogIsReadInFullChunks(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r, w := io.Pipe()
+		chunks := make(chan chunk)
+		decoder := rowformat.Decoder{Format: rowformat.Lines}
+		go readChunks(t.Context(), r, decoder.Splitter(), chunkBytes, chunks)
+		go func() {
+			for range chunkBytes/blockBytes + 1 {
+				if _, err := w.Write(bytes.Repeat([]byte("1234567\n"), blockBytes/8)); err != nil {
+					t.Error(err)
+				}
+				time.Sleep(backlogPause / 2)
+			}
+		}()
+		if c := <-chunks; c.bytes != chunkBytes || !c.moreReady {
+			t.Errorf("the first chunk has %d bytes, want %d with more ready", c.bytes, chunkBytes)
+		}
+		if c := <-chunks; c.bytes != blockBytes || c.moreReady {
+			t.Errorf("the chunk before a pause has %d bytes, want %d with no more ready", c.bytes, blockBytes)
+		}
+		time.Sleep(2 * chunkBytes / blockBytes * backlogPause)
+		stopOnError(t, w.Close())
+		for range chunks { //nolint:revive // wait for readChunks
 		}
 	})
 }

@@ -39,12 +39,12 @@ func (p *batchPipeline) start(ctx context.Context) {
 		return
 	}
 	batch, done := p.next, make(chan batchResult, 1)
+	p.next, p.inFlight, p.owed = batch.group(), done, more
 	go func() {
 		began := time.Now()
 		err := p.send(ctx, batch, more)
 		done <- batchResult{nextBatchLimit(batch.bodyBytes, time.Since(began)), err}
 	}()
-	p.next, p.inFlight, p.owed = batch.successor(), done, more
 	if p.bulkBytes += batch.bodyBytes; more && p.bulkBytes >= batchBytes {
 		p.extendBulk()
 	}
