@@ -41,22 +41,28 @@ func (m *mover) keepOrEncode(ctx context.Context, u *unit, it *item) (out []piec
 	return out, nil
 }
 
-// alreadyCut reports which sources could stay as they are. It returns nil if a sample would save little.
+// alreadyCut reports which sources could stay as they are. It returns nil unless their rows would be
+// compressed twice otherwise: once joined, and once more to be cut.
 func alreadyCut(u *unit, it *item) []bool {
 	sources := it.sources()
-	if u.member.dead != nil || len(sources) < 2*sampledCuts {
+	if u.member.dead != nil || len(sources) < sampledCuts {
 		return nil
 	}
 	target := spliceTarget(sources, u.smallest)
 	if target == segment.ChunkReadTarget { // the stream is hardly interleaved
 		return nil
 	}
+	var stored int64
 	isCut := make([]bool, len(sources))
 	for i := range sources {
 		s := &sources[i]
 		// The writer divides only a chunk of over 3/2 of the target, which it has to estimate.
 		rightSize := s.Raw >= minCutBytes && s.Stored >= target/2 && s.Stored <= target*7/4
 		isCut[i] = rightSize && s.movesWhole(u.member)
+		stored += s.Stored
+	}
+	if stored <= target*3/2 { // joined, they are one chunk
+		return nil
 	}
 	return isCut
 }

@@ -10,7 +10,7 @@ import (
 )
 
 func TestInterleavedChunksOfTheRightSizeAreKept(t *testing.T) {
-	for _, slots := range []int{6, 12} {
+	for _, slots := range []int{3, 6, 12} {
 		t.Run(fmt.Sprint(slots, " slots"), func(t *testing.T) { testKeptChunks(t, slots) })
 	}
 }
