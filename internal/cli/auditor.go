@@ -121,7 +121,7 @@ func (a *serverCommands) auditUntil(ctx context.Context, r *auditorRun, log *slo
 	r.backend.sqliteCacheBytes = 32 << 20
 	open := node.OpenWhenCreated
 	if r.once {
-		open = node.Open
+		open, r.backend.overlapCheck = node.Open, true
 	}
 	mode := node.ModeWrite
 	if r.dryRun {
@@ -141,12 +141,13 @@ func (a *serverCommands) auditUntil(ctx context.Context, r *auditorRun, log *slo
 	}
 	aud, err := r.prepare(ctx, t, log)
 	if err != nil {
-		return err
+		return firstOf(t.FinishChecks(ctx), err)
 	}
 	t.watch.Watch(t.audited(t.watched(), aud))
 	if r.once {
 		defer a.limitMemory(bulkHeap)() // after the auditor has sized its buffers
 		sum, err := r.auditOnce(ctx, t, aud)
+		err = firstOf(t.FinishChecks(ctx), err)
 		t.workReporter(aud).Once(ctx)
 		return firstOf(err, a.printSummary(t, sum))
 	}

@@ -31,7 +31,9 @@ type backendFlags struct {
 	prove node.CheckFunc
 	// firstCheck is the same for a command that checks them only if it creates the deployment.
 	firstCheck node.CheckFunc
-	cache      throughCache
+	// overlapCheck is for auditor --once, which starts to read while prove finishes.
+	overlapCheck bool
+	cache        throughCache
 	// patient is for a service that writes: of a class with several buckets all but the
 	// first may be away.
 	patient bool
@@ -80,7 +82,7 @@ func (b *backendFlags) config() (node.Config, error) {
 		Dir: b.dir, Stores: b.stores, Catalog: b.catalog, MaxConns: b.maxConns, SQLiteCacheBytes: b.sqliteCacheBytes,
 		CatalogSchema: b.schema, MaxConnsSet: b.maxConnsFlag != nil && b.maxConnsFlag.Changed,
 		Check: b.prove, FirstCheck: b.firstCheck, Cache: cacheFunc(cache), Patient: b.patient, Logger: b.cache.log, Stream: b.stream, AllShards: b.allShards,
-		KeepLevel: b.keepLevel,
+		KeepLevel: b.keepLevel, OverlapCheck: b.overlapCheck,
 	}, err
 }
 

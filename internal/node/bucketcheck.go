@@ -39,6 +39,8 @@ type BucketUse struct {
 	First bool
 	// Tolerate, if set, receives a versioned bucket, which is then not refused.
 	Tolerate OnVersioned
+	// Writable, if set, is doctor.Options.Writable.
+	Writable func()
 }
 
 // OnVersioned reports a bucket that keeps deleted data as old versions.
@@ -61,6 +63,7 @@ func BucketCheck(opts doctor.Options, log *slog.Logger) CheckFunc {
 					opts := opts
 					opts.Limit = checkLimit << min(count.(*atomic.Int64).Add(1)-1, checkDoublings)
 					opts.Unused, opts.Race = use.First, use.First && !isDirectory(store)
+					opts.Writable = use.Writable
 					err := prove(ctx, class, store, opts, use.Tolerate, log)
 					mu.Lock()
 					defer mu.Unlock()

@@ -60,8 +60,9 @@ type Node struct {
 	partial     bool
 	standsIn    bool // see StandIn
 	closers     []func() error
-	unverified  []*unverified // see BucketsVerified
-	prefetching []*prefetcher // see Config.Stream
+	unverified  []*unverified   // see BucketsVerified
+	overlapping []*runningCheck // see Config.OverlapCheck
+	prefetching []*prefetcher   // see Config.Stream
 
 	// Only a writer has these; see deferChecks.
 	lastUsed      lastUsed

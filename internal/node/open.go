@@ -39,6 +39,9 @@ type Config struct {
 	Check CheckFunc
 	// FirstCheck, if set, replaces Check when Open creates the deployment, and for a bucket that it adds.
 	FirstCheck CheckFunc
+	// OverlapCheck lets Open return once a bucket's settings are fit and it has accepted a write. Writes and
+	// deletes wait for the rest of Check. The caller must call FinishChecks before it reports success.
+	OverlapCheck bool
 	// Cache may be nil.
 	Cache CacheFunc
 	// Patient lets a service that writes start while replica buckets are unreachable. With ModeCreate

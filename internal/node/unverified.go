@@ -11,8 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -29,30 +27,19 @@ const (
 // readable, but is not written to until a background check passes.
 func (c *Config) checkBuckets(ctx context.Context, n *Node, m Mode) error {
 	configs := c.configsOfBuckets(ctx, n, m)
-	results := map[string][]error{}
-	var checks errgroup.Group
+	var checks []*runningCheck
 	for class, set := range n.Classes {
-		errs := make([]error, len(set))
-		results[class] = errs
 		for i, store := range set {
 			if c := configs[store]; c != nil && c.Check != nil {
-				checks.Go(func() error {
-					errs[i] = c.Check(ctx, objstore.Classes{class: {store}}, c.use)
-					return context.Cause(ctx)
-				})
+				checks = append(checks, c.startCheck(ctx, n, class, i))
 			}
 		}
 	}
-	failed := checks.Wait()
-	if failed != nil {
-		return failed
-	}
-	for class, errs := range results {
-		for i, err := range errs {
-			if errors.Is(err, errUnverified) {
-				err = configs[n.Classes[class][i]].suspendWrites(ctx, n, class, i, err)
-			}
-			failed = errors.Join(failed, err)
+	var failed error
+	for _, r := range checks {
+		failed = errors.Join(failed, r.await(ctx, n))
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
 		}
 	}
 	return failed
@@ -85,25 +72,30 @@ func (c *Config) configsOfBuckets(ctx context.Context, n *Node, m Mode) map[*obj
 	return configs
 }
 
-func (c *Config) suspendWrites(ctx context.Context, n *Node, class string, i int, cause error) error {
-	direct := n.Classes[class][i]
-	u := &unverified{Driver: direct.Driver(), awaited: make(chan struct{})}
-	u.reason.Store(&cause)
-	store, err := objstore.New(u, objstore.Config{})
+// gateWrites replaces the bucket's store with one that writes only after a check has passed.
+func (r *runningCheck) gateWrites(ctx context.Context, n *Node, cause error) error {
+	c, direct := r.config, n.Classes[r.class][r.index]
+	r.gate = &unverified{Driver: direct.Driver(), awaited: make(chan struct{})}
+	r.gate.reason.Store(&cause)
+	store, err := objstore.New(r.gate, storeConfig(direct.Driver()))
 	if err != nil {
 		return err
 	}
-	n.Classes[class][i] = store
-	if i == 0 {
-		n.unverified = append(n.unverified, u)
-	}
+	n.Classes[r.class][r.index] = store
 	log := n.log().With("store", store.Name())
-	log.Warn("the bucket check did not complete at startup; uploads and deletes are suspended while it is retried", "error", cause)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		u.recheck(ctx, log, func() error { return c.Check(ctx, objstore.Classes{class: {direct}}, c.use) })
+		select {
+		case <-r.done:
+			r.gate.conclude(r.err, log)
+		case <-ctx.Done():
+		}
+		if cause := r.gate.err(); ctx.Err() == nil && errors.Is(cause, errUnverified) {
+			log.Warn("the bucket check did not complete at startup; uploads and deletes are suspended while it is retried", "error", cause)
+		}
+		r.gate.recheck(ctx, log, func() error { return c.Check(ctx, objstore.Classes{r.class: {direct}}, c.use) })
 	}()
 	n.OnClose(func() error { cancel(); <-done; return nil })
 	return nil
@@ -141,6 +133,15 @@ type unverified struct {
 
 func (u *unverified) err() error { return *u.reason.Load() }
 
+// conclude takes the result of a check.
+func (u *unverified) conclude(err error, log *slog.Logger) {
+	if err != nil && !errors.Is(err, errUnverified) {
+		log.Error("the bucket failed its checks and is not written to; fix it and restart", "error", err)
+		err = fmt.Errorf("%w: %w", objstore.ErrUnsupported, err)
+	}
+	u.reason.Store(&err)
+}
+
 func (u *unverified) recheck(ctx context.Context, log *slog.Logger, check func() error) {
 	pause := recheckFirst
 	pending := func() bool { return ctx.Err() == nil && errors.Is(u.err(), errUnverified) }
@@ -152,16 +153,13 @@ func (u *unverified) recheck(ctx context.Context, log *slog.Logger, check func()
 		}
 		pause = min(2*pause, recheckMax)
 		err := check()
-		switch {
-		case ctx.Err() != nil:
+		if ctx.Err() != nil {
 			return
-		case err == nil:
-			log.Info("conditional writes are verified; uploads and deletes resume")
-		case !errors.Is(err, errUnverified):
-			log.Error("the bucket failed its checks and is not written to; fix it and restart", "error", err)
-			err = fmt.Errorf("%w: %w", objstore.ErrUnsupported, err)
 		}
-		u.reason.Store(&err)
+		if err == nil {
+			log.Info("conditional writes are verified; uploads and deletes resume")
+		}
+		u.conclude(err, log)
 	}
 	for i := 0; i < awaitedChecks && pending(); i++ {
 		again()

@@ -26,6 +26,7 @@ type awkwardBucket struct {
 	delay         time.Duration
 	unconditional bool
 	denied        atomic.Bool
+	overlap       bool // for Config.OverlapCheck
 }
 
 func (b *awkwardBucket) Put(ctx context.Context, key string, body io.ReadSeeker, size int64, opts objstore.PutOptions) (objstore.Info, error) {
@@ -53,7 +54,7 @@ func (b *awkwardBucket) open(t *testing.T, log io.Writer) (*Node, error) {
 			t.Error(err)
 		}
 	})
-	c := Config{Check: BucketCheck(doctor.Options{}, slog.New(slog.NewTextHandler(log, nil)))}
+	c := Config{Check: BucketCheck(doctor.Options{}, slog.New(slog.NewTextHandler(log, nil))), OverlapCheck: b.overlap}
 	return n, c.checkBuckets(t.Context(), n, ModeWrite)
 }
 
@@ -73,6 +74,44 @@ func TestSlowBucketIsWrittenOnlyIfFit(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestOverlappedCheckHoldsBackWrites(t *testing.T) {
+	for _, want := range []error{nil, ErrUnfit} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, fit := t.Context(), want == nil
+			b := &awkwardBucket{Driver: memstore.New(memstore.Options{}), delay: time.Second, unconditional: !fit, overlap: true}
+			n, err := b.open(t, io.Discard)
+			if err != nil {
+				t.Fatal(err)
+			}
+			store := n.Classes["standard"].First()
+			if err := n.AwaitBuckets(ctx); err != nil || !store.Driver().WritesSuspended() {
+				t.Errorf("fit %t: the start waited for the whole check: %v", fit, err)
+			}
+			_, err = store.PutOnce(ctx, "slot", nil, nil)
+			if !errors.Is(err, want) || slices.Contains(b.Keys(), "slot") != fit {
+				t.Errorf("fit %t: %v; keys %v", fit, err, b.Keys())
+			}
+			if err := n.FinishChecks(ctx); !errors.Is(err, want) {
+				t.Errorf("the checks ended with %v, want %v", err, want)
+			}
+		})
+	}
+}
+
+func TestDeniedCheckIsNotOverlapped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := &awkwardBucket{Driver: memstore.New(memstore.Options{}), overlap: true}
+		b.denied.Store(true)
+		n, err := b.open(t, io.Discard)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := n.AwaitBuckets(t.Context()); !errors.Is(err, objstore.ErrDenied) {
+			t.Errorf("got %v, want the denial before any work", err)
+		}
+	})
 }
 
 func TestCommandsWaitForASlowNewBucket(t *testing.T) {

@@ -44,6 +44,8 @@ type Options struct {
 	Unused bool
 	// Kept tells which lifecycle rules matter. By default, all outside Prefix do.
 	Kept objstore.KeyMatcher
+	// Writable, if set, is called by Quick once the bucket's settings have passed and it has accepted a write.
+	Writable func()
 	// Limit of Quick. Default QuickTime.
 	Limit time.Duration
 	// Clock is this machine's; default time.Now.

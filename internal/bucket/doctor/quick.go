@@ -112,6 +112,9 @@ func (q *quick) prove(ctx context.Context) {
 		q.end("create-once", err)
 		return
 	}
+	if q.opts.Writable != nil {
+		q.opts.Writable()
+	}
 	var requests sync.WaitGroup
 	requests.Go(func() { q.end("create-once", q.again(ctx, key)) })
 	requests.Go(func() { q.end("replace", q.stale(ctx, key)) })
