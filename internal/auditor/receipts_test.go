@@ -1,10 +1,13 @@
 package auditor_test
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -13,6 +16,7 @@ import (
 	"github.com/strandline/strandline/internal/harness/audittest"
 	"github.com/strandline/strandline/internal/mirror"
 	erased "github.com/strandline/strandline/internal/streams/erasure"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -346,4 +350,120 @@ func TestErasureOfManyStreamsUsesBatches(t *testing.T) {
 		t.Errorf("%d rows were removed", removed)
 	}
 	x.mustComplete(id, threeGraces)
+}
+
+func TestMergesWaitForTheRewriteOfErasedRows(t *testing.T) {
+	t.Parallel()
+	tier := audittest.NewReplicated(t, true)
+	tier.Policies()
+	x := newReceiptTier(tier)
+	for range 2 {
+		x.write(packedRow, "secret")
+		x.SettleAll()
+	}
+	merger := x.newAuditor("merger", auditor.Config{Duties: []string{"pack-merge"}}, x.primary, x.DB)
+	x.erase("secret", 1)
+	if once(x.Tier, merger); len(x.Settled()) != 2 {
+		t.Fatalf("a merge has copied the erased row: %v", x.Settled())
+	}
+	x.Clock.Advance(audittest.ReadGrace / 4)
+	x.erase("secret", 2)
+	if once(x.Tier, merger); len(x.Settled()) != 3 {
+		t.Errorf("further erasures keep the merge waiting: %v", x.Settled())
+	}
+}
+
+func TestReceiptWaitsForAnUnfinishedUpload(t *testing.T) {
+	t.Parallel()
+	x := settledTier(t, largeRow)
+	holder := catalog.Holder{Duty: catalog.DutyTailFill, ID: "crashed", Owner: "crashed"}
+	x.Must(x.DB.LeaseDuty(x.Ctx(), holder, time.Second))
+	_, err := x.DB.Announce(x.Ctx(), catalog.Announce{Key: segment.StreamKey("secret", 1, 1, 9), Class: segment.ClassStandard, Holder: holder, Nonce: "n", Deadline: time.Minute})
+	x.Must(err)
+	id, other := x.erase("secret", 2), x.erase("other", 5)
+	x.mustWait(id, "upload")
+	if r := x.receipt(other); r.State != erased.Complete {
+		t.Errorf("the receipt of another stream waits too: %+v", r.Reasons)
+	}
+	x.mustComplete(id, audittest.OrphanGrace)
+}
+
+// A job that stalls between its plan and its announcement must not upload the rows after the receipt's last search.
+func TestStalledJobUploadsNoErasedRow(t *testing.T) {
+	t.Parallel()
+	x := settledTier(t, largeRow)
+	x.gone = []segment.Seq{2}
+	source := x.copies()[0]
+	x.Must(x.DB.Arm(x.Ctx(), catalog.DutyGC, source, segment.ClassStandard, 0))
+	marker, stalled := x.Take(catalog.DutyGC)[0], false
+	f := &audittest.Faults{Hook: func(call string, after bool) {
+		if call == "Announce" && !after && !stalled {
+			stalled = true
+			x.erase("secret", 2)
+			once(x.Tier, x.newAuditor("cleaner", auditor.Config{Duties: []string{"clean"}}, x.primary, x.DB))
+			x.Clock.Advance(audittest.ReadGrace)
+		}
+	}}
+	f.Start()
+	x.Settling.Lease = time.Hour
+	_, err := x.Settler(x.Store, f.Catalog(x.Tier)).RunMarker(x.Ctx(), marker, "stalled")
+	x.Must(err)
+	if got := x.copies(); !stalled || !slices.Equal(got, []string{source}) {
+		t.Errorf("objects with the row: %v, want only %s", got, source)
+	}
+}
+
+func TestOldPositionsAreDroppedOnlyOnceTheirReceiptIsComplete(t *testing.T) {
+	t.Parallel()
+	x := settledTier(t, packedRow)
+	x.replica.down = true
+	id := x.erase("secret", 2)
+	x.mustWait(id, "unreachable")
+	x.Must(statetable.Update(x.Ctx(), x.DB, erased.HeadKey, func(h *erased.Head, _ bool) (bool, error) {
+		h.Bytes += 40 << 20
+		return true, nil
+	}))
+	entriesAfterADay := func() int {
+		x.Clock.Advance(25 * time.Hour)
+		x.audit(id, 0)
+		entries, err := erased.Entries(x.Ctx(), x.DB, x.Chain)
+		x.Must(err)
+		return len(entries)
+	}
+	if entriesAfterADay() != 1 {
+		t.Fatal("the positions of a pending receipt were dropped")
+	}
+	x.replica.down = false
+	x.mustComplete(id, 0)
+	if entriesAfterADay() != 0 {
+		t.Error("the positions of a complete receipt were kept beyond the bound")
+	}
+}
+
+// Once always checks the receipts before it returns, so this runs the duty as a server does.
+func TestRunningAuditorCompletesReceiptsBetweenItsUsualPasses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := settledTier(t, packedRow)
+		x.replica.down = true
+		id := x.erase("secret", 2)
+		x.audit(id, threeGraces-audittest.ReadGrace/4)
+		ctx, stop := context.WithCancel(t.Context())
+		a, err := auditor.New(auditor.Deps{
+			ID: "b", Catalog: x.DB, Classes: objstore.Classes{string(segment.ClassStandard): {x.Store, x.Open(x.replica)}},
+			Settler: x.Settler(x.Store, x.DB), Logger: audittest.Logger(), Clock: x.Clock.Now,
+		}, auditor.Config{Duties: []string{"clean"}, CleanEvery: time.Hour})
+		x.Must(err)
+		var running sync.WaitGroup
+		running.Go(func() { _ = a.Run(ctx) }) // it returns nil when stopped
+		synctest.Wait()
+		x.replica.down = false
+		x.Clock.Advance(audittest.ReadGrace / 8)
+		time.Sleep(auditor.DefaultInterval)
+		synctest.Wait()
+		stop()
+		running.Wait()
+		if r := x.receipt(id); r.State != erased.Complete {
+			t.Errorf("reasons: %+v", r.Reasons)
+		}
+	})
 }

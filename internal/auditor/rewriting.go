@@ -32,8 +32,25 @@ func (a *Auditor) runRewrites(d catalog.Duty) func(context.Context) (int, error)
 		if err != nil {
 			return 0, err
 		}
+		if len(markers) > 0 && a.yieldsToErasure(ctx) {
+			a.ledger.keep(string(d), "erasure", len(markers))
+			a.each(ctx, markers, func(ctx context.Context, m catalog.Marker) error {
+				a.unmeet(m.MarkerRef)
+				return a.leave(ctx, m, a.cfg.Backoff)
+			})
+			return 0, nil
+		}
 		return a.each(ctx, markers, a.rewriteOne), nil
 	}
+}
+
+// yieldsToErasure only avoids a race, so a check that fails holds up nothing.
+func (a *Auditor) yieldsToErasure(ctx context.Context) bool {
+	soon, err := a.cleaner.ErasesSoon(ctx)
+	if err != nil {
+		a.Logger.Debug("could not check for erasures before a rewrite", "error", err)
+	}
+	return soon
 }
 
 // rewriteOne moves what one marker owes. The settler resolves the marker with the

@@ -57,6 +57,7 @@ type Cleaner struct {
 	lastTotals cleaned.Totals
 	totalsAt   time.Time
 	receipts   erasure.Totals
+	holdUp     holdUp
 }
 
 // New returns a Cleaner. It does no I/O.

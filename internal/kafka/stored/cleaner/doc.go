@@ -17,6 +17,7 @@
 //	abortround.go    the steps before an abort is forgotten; abortrows.go: its rows
 //	deadrows.go      the rewrite of aborted or erased rows
 //	erased.go        the streams with erased rows; erasedbound.go: dropping their old positions
+//	erasedrace.go    when other jobs wait for that rewrite
 //	receipts.go      when a receipt is checked, and how the result is stored
 //	receiptcheck.go  why it is pending, as far as the catalog shows
 //	receiptsearch.go the listing of every bucket; receiptobject.go: whether an object is a copy
