@@ -24,6 +24,12 @@ func Within(ctx context.Context, s Session) context.Context {
 	return context.WithValue(ctx, sessionKey{}, s)
 }
 
+// IsBound reports whether Within has bound a context to a session.
+func IsBound(ctx context.Context) bool {
+	s, _ := ctx.Value(sessionKey{}).(Session)
+	return s != ""
+}
+
 // CheckSession is what an implementation asks in each transaction, before anything of it
 // counts: stands is the session that the transaction runs in, and is asked where one is bound.
 func CheckSession(ctx context.Context, verb string, stands func() Session) error {

@@ -1,8 +1,10 @@
 package postgres
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -63,6 +65,18 @@ func TestReadsReturnOnlyWhatTheStandbyHas(t *testing.T) {
 	wantSame(t, "commits for a write", cost(changeState(writer, catalog.StateChange{Key: "swapped", Value: []byte("old"), Expect: catalog.AnyVersion})), 0)
 	wantSame(t, "commits for reading its own write", cost(polls(writer)...), 0)
 	wantSame(t, "commits for reading another's write", cost(reads...), 1)
+	lookUp := func(names ...string) operation {
+		return func(ctx context.Context) error {
+			_, err := viewer.lookUp(ctx, bytes.Fields([]byte(strings.Join(names, " "))))
+			return err
+		}
+	}
+	stored := must(w.db.Streams(ctx, "", 1))[0].Name
+	wantSame(t, "commits for new streams", cost(lookUp("a", stored), lookUp(stored, "c")), 2)
+	wantSame(t, "commits for the same streams in other queries", cost(lookUp("c", "a"), lookUp(stored)), 0)
+	must(w.db.DeleteStream(ctx, stored))
+	wantSame(t, "commits for a changed stream", cost(lookUp("a", stored), lookUp(stored)), 1)
+	cost(reads...)
 
 	// Without the function, a writer confirms with a write and a reader fails.
 	const function = " EXECUTE ON FUNCTION %s "

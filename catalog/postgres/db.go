@@ -82,6 +82,7 @@ type DB struct {
 	ended       endedSessions
 	sequences   sequenceCheck
 	statements  knownStatements
+	lookups     streamLookups
 	schema      string
 	clock       func() time.Time // nil: the database's
 	windowRefs  int
@@ -135,6 +136,7 @@ func Open(ctx context.Context, opt Options) (*DB, error) {
 		}
 	}
 	d := &DB{dialer: config.dialer, schema: opt.Schema, clock: opt.Clock, windowRefs: opt.WindowRefs, acquireWait: opt.AcquireWait, goneFor: goneFor, readOnly: opt.ReadOnly}
+	d.lookups.maxWait = maxShareWait
 	d.pooled = found.pooled || config.pooler != poolerAuto
 	d.watchdog = newWatchdog(config.Config, d.dialer, opt.Logger)
 	d.reached.countOnConnect(config.Config)

@@ -12,11 +12,7 @@ import (
 // number, on one snapshot.
 func (d *DB) Plan(ctx context.Context, r catalog.PlanRequest) (p catalog.Plan, err error) {
 	if r.StreamOnly {
-		m, err := d.readStream(ctx, "Plan", r.Stream)
-		if err != nil {
-			return p, err
-		}
-		return catalog.StreamOnlyPlan(m.Stream, m.live), nil
+		return d.planStreamOnly(ctx, r.Stream)
 	}
 	err = d.read(ctx, "Plan", func(t *tx) (err error) {
 		p, err = t.plan(r)

@@ -10,24 +10,16 @@ import (
 
 // Stream is one stream by name.
 func (d *DB) Stream(ctx context.Context, name string) (catalog.Stream, error) {
-	m, err := d.readStream(ctx, "Stream", name)
-	if err != nil {
-		return catalog.Stream{}, err
-	}
-	return m.Stream, nil
-}
-
-// readStream sends a single statement.
-func (d *DB) readStream(ctx context.Context, verb, name string) (m *maybeStream, _ error) {
-	err := d.read(ctx, verb, func(t *tx) error {
+	var m *maybeStream
+	err := d.read(ctx, "Stream", func(t *tx) error {
 		t.clockless = true
 		m = t.askStream("s.name = $1", []byte(name), "")
 		return nil
 	})
 	if err != nil {
-		return nil, err
+		return catalog.Stream{}, err
 	}
-	return m, m.check()
+	return m.Stream, m.check()
 }
 
 // Streams pages by name.

@@ -100,18 +100,22 @@ type maybeStream struct {
 	by    any
 }
 
+// selectStreams begins the query of a maybeStream, up to its condition.
+const selectStreams = "SELECT " + column.Streams + `, s.last_shard,
+ COALESCE((SELECT c.watermark_seq FROM chain c WHERE c.epoch = s.last_epoch AND c.shard = s.last_shard), 0) FROM stream s WHERE `
+
 func (t *tx) askStream(where string, arg any, how string) *maybeStream {
 	m := &maybeStream{by: arg}
-	t.ask("SELECT "+column.Streams+`, s.last_shard,
- COALESCE((SELECT c.watermark_seq FROM chain c WHERE c.epoch = s.last_epoch AND c.shard = s.last_shard), 0) FROM stream s WHERE `+where+how,
-		func(scan column.Scan) (err error) {
-			m.found = true
-			var shard, watermark int64
-			m.Stream, err = scanStream(scan, &shard, &watermark)
-			m.live = catalog.EffectiveLiveFrom(m.LiveFrom, segment.Chain{Epoch: m.Last.Epoch, Shard: segment.Shard(shard)}, segment.Seq(watermark))
-			return err
-		}, arg)
+	t.ask(selectStreams+where+how, m.scan, arg)
 	return m
+}
+
+func (m *maybeStream) scan(scan column.Scan) (err error) {
+	m.found = true
+	var shard, watermark int64
+	m.Stream, err = scanStream(scan, &shard, &watermark)
+	m.live = catalog.EffectiveLiveFrom(m.LiveFrom, segment.Chain{Epoch: m.Last.Epoch, Shard: segment.Shard(shard)}, segment.Seq(watermark))
+	return err
 }
 
 func (m *maybeStream) check() error {

@@ -78,7 +78,9 @@ func StandingSlot(scan Scan) (catalog.StandingSlot, error) {
 func Stream(scan Scan, name any, more ...any) (catalog.Stream, error) {
 	var s catalog.Stream
 	var created int64
-	err := scan(append([]any{&s.ID, name, &s.LiveFrom.Epoch, &s.LiveFrom.Seq, &s.Last.Epoch, &s.Last.Seq, &s.Deleted, &created}, more...)...)
+	// A driver scans into a named type only by reflection.
+	live, last := &s.LiveFrom, &s.Last
+	err := scan(append([]any{&s.ID, name, (*uint32)(&live.Epoch), (*uint64)(&live.Seq), (*uint32)(&last.Epoch), (*uint64)(&last.Seq), &s.Deleted, &created}, more...)...)
 	s.Created = At(created)
 	return s, err
 }

@@ -69,7 +69,7 @@ type Acknowledged struct {
 // Confirm returns nil once no promotion can undo what an operation has read. If any of that is new to
 // this process, it calls commit, which must get a commit acknowledged by the server that was read.
 func (a *Acknowledged) Confirm(ctx context.Context, seen Observation, commit func() error) error {
-	if ctx.Value(unconfirmedKey{}) != nil {
+	if IsUnconfirmed(ctx) {
 		return nil
 	}
 	if !seen.Incomplete && a.hasAll(seen.facts) {
@@ -126,3 +126,6 @@ type unconfirmedKey struct{}
 func Unconfirmed(ctx context.Context) context.Context {
 	return context.WithValue(ctx, unconfirmedKey{}, true)
 }
+
+// IsUnconfirmed reports whether a context comes from Unconfirmed.
+func IsUnconfirmed(ctx context.Context) bool { return ctx.Value(unconfirmedKey{}) != nil }
