@@ -32,6 +32,9 @@ type Bounds struct {
 	Watcher *records.Watcher
 	// Streams limits a scan to some streams. It too is for Strandline's own servers.
 	Streams selection.Streams
+	// Plan replaces the first query in a read of one stream, and is for those servers too. It must be
+	// for the same position, and the caller must just have found it current. Its TTL counts from now.
+	Plan *catalog.Plan
 }
 
 // checkEnd refuses an end without an epoch, which would precede every row of a stream.

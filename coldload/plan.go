@@ -23,7 +23,31 @@ type planned struct {
 func (r *Reader) plan(ctx context.Context, stream string, from, to segment.Pos, resumed bool) (planned, error) {
 	asked := r.cfg.Clock() // before the query: the plan is as old as its request
 	p, err := r.catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, From: from, Limit: r.cfg.PlanRefs})
-	if resumed && (err == nil || errors.Is(err, catalog.ErrNotFound)) {
+	return r.checkPlan(ctx, planQuery{stream, from, to, resumed, asked}, p, err)
+}
+
+// planQuery is what a plan was requested for, and when.
+type planQuery struct {
+	stream   string
+	from, to segment.Pos
+	resumed  bool
+	asked    time.Time
+}
+
+// nextPlan uses Bounds.Plan once, and the catalog after that.
+func (rd *reading) nextPlan(ctx context.Context) (planned, error) {
+	given := rd.given
+	if given == nil {
+		return rd.reader.plan(ctx, rd.stream, rd.next, rd.to, !rd.fromStart)
+	}
+	rd.given = nil
+	return rd.reader.checkPlan(ctx, planQuery{rd.stream, rd.next, rd.to, !rd.fromStart, rd.reader.cfg.Clock()}, *given, nil)
+}
+
+// checkPlan takes the catalog's response, and cuts it to the range.
+func (r *Reader) checkPlan(ctx context.Context, q planQuery, p catalog.Plan, err error) (planned, error) {
+	stream, from, to := q.stream, q.from, q.to
+	if q.resumed && (err == nil || errors.Is(err, catalog.ErrNotFound)) {
 		if err := r.checkGap(ctx, stream, from, &p, err == nil); err != nil {
 			return planned{}, err
 		}
@@ -44,7 +68,7 @@ func (r *Reader) plan(ctx context.Context, stream string, from, to segment.Pos, 
 	if len(refs) < len(p.Refs) {
 		p.Refs, p.More = refs, false // the next ref begins behind to
 	}
-	return planned{Plan: p, expires: asked.Add(p.TTL)}, nil
+	return planned{Plan: p, expires: q.asked.Add(p.TTL)}, nil
 }
 
 // checkGap refuses a position after which a forgotten stream of this name may have had rows.

@@ -92,7 +92,7 @@ func (r *Reader) RowsWithin(ctx context.Context, stream string, from segment.Pos
 			return
 		}
 		defer r.begin()()
-		rd := &reading{reader: r, stream: stream, next: from, to: b.To, left: b.rows(), times: b.times(), yield: yield}
+		rd := &reading{reader: r, stream: stream, next: from, to: b.To, left: b.rows(), times: b.times(), given: b.Plan, yield: yield}
 		rd.fromStart, rd.watcher, rd.publishedOnly = from == segment.Pos{}, b.Watcher, b.PublishedOnly
 		if rd.paged = b.paged(); rd.paged {
 			if p := r.pages.take(pageKey{stream: stream}, from); p != nil {
@@ -122,7 +122,8 @@ type reading struct {
 
 	publishedOnly bool
 
-	plan    planned // the rows of its refs are being delivered
+	given   *catalog.Plan // Bounds.Plan, until it is used
+	plan    planned       // the rows of its refs are being delivered
 	erased  erasedRows
 	stuck   replans
 	buffers buffers
@@ -139,7 +140,7 @@ type reading struct {
 // what is not there, Replans times, are rows lost.
 func (rd *reading) run(ctx context.Context) error {
 	for {
-		p, err := rd.reader.plan(ctx, rd.stream, rd.next, rd.to, !rd.fromStart)
+		p, err := rd.nextPlan(ctx)
 		if rd.startMoved(err) {
 			continue
 		}

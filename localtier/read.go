@@ -210,7 +210,7 @@ func (r *rowReader) notLocal() error {
 func (r *rowReader) segment(ctx context.Context, v *view, yield func(string, segment.Row) bool) (more bool, err error) {
 	numbers := v.all(r.from, r.to)
 	if r.stream != "" {
-		if v.chain.n == 0 {
+		if v.chain.n == 0 || v.end(int(v.chain.last)) <= r.from {
 			return true, nil
 		}
 		numbers = v.ofStream(r.from, r.to)

@@ -187,7 +187,7 @@ func (p Parts) New(role Role, o Options) *Broker {
 	b.feeds.catchUps, b.feeds.tipLoads = memlimit.NewSlots(MaxCatchUps, access.Reads), memlimit.NewSlots(maxTipLoads, access.Reads)
 	heap := o.heap()
 	b.feeds.maxBytes, b.sharedRefs.maxBytes, b.mirrorTails.heap = heap.FollowerPages(), heap.SharedRefs(), heap
-	b.plans = &recentPlans{catalog: p.Catalog, maxEntries: int(heap.RecentPlans() / recentPlanBytes)}
+	b.plans = &recentPlans{catalog: p.Catalog, maxBytes: heap.RecentPlans()}
 	b.outcomes = txn.NewOutcomes(p.Catalog)
 	b.outcomes.Poll = o.MinPoll
 	if o.Remote != nil {

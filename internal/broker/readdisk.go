@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/segment"
 )
@@ -14,8 +15,21 @@ import (
 // It leaves those to the read of the disk that follows.
 func (r *streamRead) readPublished(ctx context.Context) error {
 	disk, onDisk := r.diskStart(ctx)
+	usesRecent := onDisk && !r.mayBeCleaned()
+	var p catalog.Plan
 	for atDisk := false; onDisk || r.shared; atDisk = true {
-		ref, start, ok := r.nextRef(ctx, onDisk)
+		var err error
+		repeated := false
+		switch {
+		case !usesRecent:
+			p, err = r.catalog.Plan(ctx, catalog.PlanRequest{Stream: r.stream, From: r.next, Limit: 1})
+		case atDisk && isAfterPublished(&p.Stream, r.next):
+			// The bucket had all of the first plan's rows, so that plan shows the rest too.
+			p = catalog.StreamOnlyPlan(p.Stream, p.LiveIn(p.Stream.Last.Epoch))
+		default:
+			p, repeated, err = r.plans.first(ctx, r.stream, r.next, disk)
+		}
+		ref, start, ok := r.nextRef(ctx, &p, err)
 		switch {
 		case !ok:
 			return r.readBucket(ctx, r.bounds)
@@ -30,6 +44,9 @@ func (r *streamRead) readPublished(ctx context.Context) error {
 				return r.readBucket(ctx, r.bounds)
 			}
 			r.next, r.presence, r.publishedRows = later(start, disk), seenLive, leftToDisk
+			if repeated {
+				return r.readRepeated(ctx, p.Refs)
+			}
 			return nil
 		case r.shared && !atDisk && ref.Raw <= maxSharedRef && ref.Chunks == 1:
 			return r.readShared(ctx, ref, start)
@@ -37,14 +54,26 @@ func (r *streamRead) readPublished(ctx context.Context) error {
 			return r.readBucket(ctx, r.bounds)
 		}
 		b := r.bounds
-		if before := (segment.Pos{Epoch: disk.Epoch, Seq: disk.Seq - 1}); b.To == (segment.Pos{}) || before.Less(b.To) {
-			b.To = before
+		if usesRecent && p.TTL > 0 {
+			b.Plan = new(p)
 		}
-		if err := r.readBucket(ctx, b); err != nil || r.done() {
+		if err := r.readBefore(ctx, disk, b); err != nil || r.done() {
 			return err
 		}
 	}
 	return r.readBucket(ctx, r.bounds)
+}
+
+// readBefore reads the bucket up to the disk's first position.
+func (r *streamRead) readBefore(ctx context.Context, disk segment.Pos, b coldload.Bounds) error {
+	if before := (segment.Pos{Epoch: disk.Epoch, Seq: disk.Seq - 1}); b.To == (segment.Pos{}) || before.Less(b.To) {
+		b.To = before
+	}
+	err := r.readBucket(ctx, b)
+	if err != nil {
+		r.plans.forget(r.stream)
+	}
+	return err
 }
 
 // maySkipToDisk reports whether a read without published rows left can move to the disk's first
@@ -99,16 +128,15 @@ func (r *streamRead) missesNothing(ctx context.Context, p *catalog.Plan) bool {
 	return err == nil && next == r.next
 }
 
-// nextRef returns the ref with the read's next published row, and the position to continue at. The
+// nextRef takes a plan, which may have failed, and returns the ref with the read's next published row, and the position to continue at. The
 // ref is nil if no such row is left. If a trim, a loss or an error is in the way, ok is false, and
 // a read of the bucket reports it.
-func (r *streamRead) nextRef(ctx context.Context, onDisk bool) (ref *catalog.Ref, start segment.Pos, ok bool) {
-	p, err := r.planNextRef(ctx, onDisk)
+func (r *streamRead) nextRef(ctx context.Context, p *catalog.Plan, err error) (ref *catalog.Ref, start segment.Pos, ok bool) {
 	fromStart := r.next == segment.Pos{}
 	switch {
 	case err != nil:
 		return nil, start, errors.Is(err, catalog.ErrNotFound) && r.missesNothing(ctx, nil)
-	case !r.missesNothing(ctx, &p):
+	case !r.missesNothing(ctx, p):
 		return nil, start, false
 	case !fromStart && r.next.Less(p.LiveFrom):
 		return nil, start, false
@@ -127,12 +155,8 @@ func (r *streamRead) nextRef(ctx context.Context, onDisk bool) (ref *catalog.Ref
 	return ref, start, ref.Kind != catalog.RefLost && !start.Less(live) && ref.PrevLast.Less(r.next)
 }
 
-// planNextRef uses no earlier plan of a partition, because cleaning changes its rows without a trim.
-func (r *streamRead) planNextRef(ctx context.Context, onDisk bool) (catalog.Plan, error) {
+// mayBeCleaned rules out earlier plans, because cleaning changes a partition's rows without a trim.
+func (r *streamRead) mayBeCleaned() bool {
 	prefix := r.PrefixCache().Get()
-	mayBeCleaned := prefix.Has(r.stream) || prefix == "" && mayBePartition(r.stream)
-	if onDisk && !mayBeCleaned {
-		return r.plans.first(ctx, r.stream, r.next)
-	}
-	return r.catalog.Plan(ctx, catalog.PlanRequest{Stream: r.stream, From: r.next, Limit: 1})
+	return prefix.Has(r.stream) || prefix == "" && mayBePartition(r.stream)
 }

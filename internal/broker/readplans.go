@@ -10,48 +10,83 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// recentPlanBytes is more than one entry of recentPlans takes.
-const recentPlanBytes = 1 << 10
+const (
+	// recentRefs is the limit of a plan. A longer read of the bucket plans the rest itself.
+	recentRefs = 32
+	// recentRefBytes is more than a ref takes in recentPlans, and more than the rest of its entry.
+	recentRefBytes = 512
+)
 
-// recentPlans lets a shard's owner find where a read starts with one statement instead of a plan.
+// recentPlans lets a shard's owner repeat a read with one statement instead of a plan.
 // Every read still queries its stream's row and its chain's watermark, because any process can
-// delete rows. An entry only spares the search for a ref while those are unchanged, so its ref has
-// the right positions, but may name an object that was compacted since. It is safe for concurrent use.
+// delete rows. An entry only spares the search for refs while those are unchanged. Its refs may name
+// objects that were compacted since, so they are downloaded only within the plan's TTL.
+// It is safe for concurrent use.
 type recentPlans struct {
-	catalog    catalog.Catalog
-	maxEntries int
+	catalog  catalog.Catalog
+	maxBytes int64
 
 	mu       sync.Mutex
+	bytes    int64
 	byStream map[string]*recentPlan // emptied after pageAge, so that no purged name stays
 }
 
-// recentPlan is a plan of at most one ref. It is zero if the catalog lacked the stream.
+// recentPlan is immutable. Its plan is zero if the catalog lacked the stream.
 type recentPlan struct {
 	catalog.Plan
-	from segment.Pos
+	from  segment.Pos
+	asked time.Time
 }
 
-// first returns the plan of a stream's first ref from a position on. It may have no TTL.
-func (c *recentPlans) first(ctx context.Context, stream string, from segment.Pos) (catalog.Plan, error) {
-	if known := c.get(stream); known != nil && known.maySpare(from) {
+// first returns the plan of a stream's first refs from a position on. If the disk has their rows, it
+// may lack newer refs, and then has no TTL. repeated means that an earlier read had the same plan.
+func (c *recentPlans) first(ctx context.Context, stream string, from, disk segment.Pos) (_ catalog.Plan, repeated bool, _ error) {
+	if known := c.get(stream); known != nil && known.maySpare(from, disk) {
 		now, err := c.catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, StreamOnly: true})
 		if err != nil {
-			return now, err
+			return now, false, err
 		}
 		if isAfterPublished(&now.Stream, from) {
-			return now, nil
+			return now, false, nil
 		}
-		if known.isCurrent(&now, from) {
-			p := known.Plan
-			p.Stream = now.Stream
-			return p, nil
+		if p, ok := known.reuse(&now, from, disk); ok {
+			return p, true, nil
 		}
 	}
-	p, err := c.catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, From: from, Limit: 1})
+	asked := time.Now()
+	p, err := c.catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, From: from, Limit: recentRefs})
 	if err == nil || errors.Is(err, catalog.ErrNotFound) {
-		c.put(stream, &recentPlan{p, from})
+		c.put(stream, &recentPlan{p, from, asked})
 	}
-	return p, err
+	p.TTL = max(p.TTL-time.Since(asked), 0)
+	return p, false, err
+}
+
+// reuse returns the plan as first does, if the stream's row allows that.
+func (p *recentPlan) reuse(now *catalog.Plan, from, disk segment.Pos) (_ catalog.Plan, ok bool) {
+	if !p.isCurrent(now, from) {
+		return catalog.Plan{}, false
+	}
+	reused := p.Plan
+	reused.Stream, reused.TTL = now.Stream, 0
+	if !p.needsBucket(disk) {
+		return reused, true
+	}
+	reused.TTL = p.TTL - time.Since(p.asked)
+	hasNewRefs := p.Stream.Last != now.Stream.Last
+	return reused, reused.TTL > 0 && !hasNewRefs
+}
+
+// needsBucket requires a plan with a ref.
+func (p *recentPlan) needsBucket(disk segment.Pos) bool {
+	return later(p.from, p.Refs[0].FirstPos()).Less(disk)
+}
+
+func (p *recentPlan) bytes() int64 {
+	if p == nil {
+		return 0
+	}
+	return int64(1+len(p.Refs)) * recentRefBytes
 }
 
 // isAfterPublished reports whether a plan from a position has no ref, and depends only on the last row's epoch.
@@ -60,9 +95,12 @@ func isAfterPublished(s *catalog.Stream, from segment.Pos) bool {
 }
 
 // maySpare predicts whether the stream's row will be enough. A wrong guess costs only time.
-func (p *recentPlan) maySpare(from segment.Pos) bool {
+func (p *recentPlan) maySpare(from, disk segment.Pos) bool {
+	if p.hasRefFor(from) {
+		return !p.needsBucket(disk) || time.Since(p.asked) < p.TTL
+	}
 	wasAbsent := p.Stream.Name == ""
-	return wasAbsent || p.hasRefFor(from) || isAfterPublished(&p.Stream, from)
+	return wasAbsent || isAfterPublished(&p.Stream, from)
 }
 
 // hasRefFor reports whether the plan was made for a position, and lies in the epoch of the last row.
@@ -95,13 +133,28 @@ func (c *recentPlans) put(stream string, p *recentPlan) {
 		c.byStream = map[string]*recentPlan{}
 		time.AfterFunc(pageAge, c.clear)
 	}
-	if len(c.byStream) < c.maxEntries || c.byStream[stream] != nil {
+	c.remove(stream)
+	if c.bytes+p.bytes() <= c.maxBytes {
 		c.byStream[stream] = p
+		c.bytes += p.bytes()
 	}
+}
+
+// forget follows a failed read of the bucket, whose refs a repair may be about to replace.
+func (c *recentPlans) forget(stream string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.remove(stream)
+}
+
+// remove requires mu.
+func (c *recentPlans) remove(stream string) {
+	c.bytes -= c.byStream[stream].bytes()
+	delete(c.byStream, stream)
 }
 
 func (c *recentPlans) clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.byStream = nil
+	c.byStream, c.bytes = nil, 0
 }

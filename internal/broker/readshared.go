@@ -2,8 +2,10 @@ package broker
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
+	"unsafe"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
@@ -12,8 +14,11 @@ import (
 )
 
 // Many cursors of one stream tend to need the same few rows at about the same time. Those of a
-// small ref are downloaded once.
+// small ref are downloaded once. The same limit applies to a read of the disk that is repeated.
 const maxSharedRef = 256 << 10
+
+// sharedRowBytes is what a cached row takes besides its bytes.
+const sharedRowBytes = int64(unsafe.Sizeof(coldload.Row{}))
 
 // sharedRefs caches the rows of small refs. An entry is used only after a fresh plan has named it,
 // so it never returns a deleted row.
@@ -23,7 +28,7 @@ type sharedRefs struct {
 	mu    sync.Mutex
 	byKey map[sharedKey]*sharedRef
 	bytes int64
-	since time.Time // when the cache was last emptied
+	timed bool // expire is scheduled
 }
 
 type sharedKey struct {
@@ -39,11 +44,72 @@ type sharedRef struct {
 // readShared delivers a small ref from the cache, and then the published rows after it.
 func (r *streamRead) readShared(ctx context.Context, ref *catalog.Ref, start segment.Pos) error {
 	key := sharedKey{ref.Key, r.stream, start, ref.LastPos()}
-	entry, fill := r.sharedRefs.entry(key, ref.Raw+min(int64(ref.Rows), ref.Raw)*pageRowOverhead+pageOverhead)
+	entry, fill := r.sharedRefs.entry(key, sharedBytes(ref)+pageOverhead)
 	if fill {
 		entry.rows = r.download(ctx, key)
 		close(entry.ready)
 	}
+	if err := r.deliverShared(ctx, entry, ref); err != nil || r.done() {
+		return err
+	}
+	r.shared = false
+	return r.readPublished(ctx)
+}
+
+func sharedBytes(ref *catalog.Ref) int64 {
+	return ref.Raw + min(int64(ref.Rows), ref.Raw)*sharedRowBytes
+}
+
+// readRepeated delivers the rows of a plan's refs from the cache if they are few, and fills it from
+// the disk. Among many streams, each append would otherwise cost the read a system call. Whatever
+// it does not deliver is left to the read of the disk that follows.
+func (r *streamRead) readRepeated(ctx context.Context, refs []catalog.Ref) error {
+	var bytes, rows int64
+	for i := range refs {
+		bytes, rows = bytes+sharedBytes(&refs[i]), rows+int64(refs[i].Rows)
+	}
+	key := sharedKey{refs[0].Key, r.stream, r.next, refs[len(refs)-1].LastPos()}
+	inEpoch := key.from.Epoch == r.number && key.to.Epoch == r.number
+	mayEndEarly := r.bounds.To != segment.Pos{} || r.bounds.Limit > 0 && int64(r.bounds.Limit) < rows
+	if bytes > maxSharedRef || !inEpoch || mayEndEarly || r.bounds.Watcher != nil {
+		return nil
+	}
+	entry, fill := r.sharedRefs.entryIfRoom(key, bytes+pageOverhead)
+	if entry == nil {
+		return nil
+	}
+	if fill {
+		entry.rows = r.copyFromDisk(ctx, key, rows, bytes-rows*sharedRowBytes)
+		close(entry.ready)
+	}
+	return r.deliverShared(ctx, entry, &refs[0])
+}
+
+// copyFromDisk keeps the rows' bytes together. It returns nil after an error, as download does.
+func (r *streamRead) copyFromDisk(ctx context.Context, key sharedKey, count, bytes int64) []coldload.Row {
+	rows, buf := make([]coldload.Row, 0, count), make([]byte, 0, max(bytes, 0))
+	keep := func(b []byte) []byte {
+		if len(b) == 0 {
+			return slices.Clone(b) // nil stays nil
+		}
+		buf = append(buf, b...)
+		return slices.Clip(buf[len(buf)-len(b):])
+	}
+	for row, err := range r.writer.ReadBorrowed(ctx, r.stream, key.from.Seq, key.to.Seq) {
+		if err != nil {
+			return nil
+		}
+		if len(rows) == cap(rows) || len(buf)+len(row.Txn)+len(row.Payload) > cap(buf) {
+			return nil // the disk has more than the refs, so the entry would exceed its share
+		}
+		row.Txn, row.Payload = keep(row.Txn), keep(row.Payload)
+		rows = append(rows, coldload.Row{Epoch: r.number, Row: row})
+	}
+	return rows
+}
+
+// deliverShared takes a ref of the chain that has the entry's rows.
+func (r *streamRead) deliverShared(ctx context.Context, entry *sharedRef, ref *catalog.Ref) error {
 	select {
 	case <-entry.ready:
 		wakeup.Yield(ctx)
@@ -54,17 +120,13 @@ func (r *streamRead) readShared(ctx context.Context, ref *catalog.Ref, start seg
 	if err != nil {
 		return err
 	}
-	if err := r.deliver(func(yield func(coldload.Row, error) bool) {
+	return r.deliver(func(yield func(coldload.Row, error) bool) {
 		for _, row := range entry.rows {
 			if !erased.Has(row.Seq) && !yield(row, nil) {
 				return
 			}
 		}
-	}); err != nil || r.done() {
-		return err
-	}
-	r.shared = false
-	return r.readPublished(ctx)
+	})
 }
 
 func (r *streamRead) download(ctx context.Context, key sharedKey) (rows []coldload.Row) {
@@ -84,10 +146,39 @@ func (c *sharedRefs) entry(key sharedKey, bytes int64) (_ *sharedRef, fill bool)
 	if e := c.byKey[key]; e != nil {
 		return e, false
 	}
-	c.bytes += bytes
-	if c.bytes > c.maxBytes || time.Since(c.since) > pageAge {
-		c.byKey, c.bytes, c.since = map[sharedKey]*sharedRef{}, bytes, time.Now()
+	if c.bytes+bytes > c.maxBytes {
+		c.byKey, c.bytes = nil, 0
+	}
+	return c.add(key, bytes), true
+}
+
+// entryIfRoom is entry for rows that are cheap to read again. It returns nil rather than evict others.
+func (c *sharedRefs) entryIfRoom(key sharedKey, bytes int64) (_ *sharedRef, fill bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e := c.byKey[key]; e != nil || c.bytes+bytes > c.maxBytes {
+		return e, false
+	}
+	return c.add(key, bytes), true
+}
+
+// add requires mu.
+func (c *sharedRefs) add(key sharedKey, bytes int64) *sharedRef {
+	if c.byKey == nil {
+		c.byKey = map[sharedKey]*sharedRef{}
+	}
+	if !c.timed {
+		c.timed = true
+		time.AfterFunc(pageAge, c.expire)
 	}
 	c.byKey[key] = &sharedRef{ready: make(chan struct{})}
-	return c.byKey[key], true
+	c.bytes += bytes
+	return c.byKey[key]
+}
+
+// expire empties the cache, so that no deleted row stays in memory.
+func (c *sharedRefs) expire() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.byKey, c.bytes, c.timed = nil, 0, false
 }

@@ -301,7 +301,7 @@ func (r *streamRead) readBucket(ctx context.Context, b coldload.Bounds) error {
 		return nil
 	}
 	if gap, ok := errors.AsType[*coldload.ReadError](err); ok && r.progress == atStart && errors.Is(err, forgotten.ErrGap) {
-		r.next = gap.First
+		r.next, b.Plan = gap.First, nil
 		return r.readBucket(ctx, b)
 	}
 	if gone := (*coldload.ReadError)(nil); r.writer != nil && r.next == (segment.Pos{}) && errors.Is(err, coldload.ErrDeleted) && errors.As(err, &gone) {

@@ -26,14 +26,15 @@ func appendLine(b []byte, row *coldload.ShardRow, token string) []byte {
 const timeMember = `,"ts":"`
 
 // lineEncoder is appendLine for the rows of one response. It reuses the text that a row shares with
-// the one before it: the stream, the epoch, and the time up to its second.
+// the one before it: the stream, the epoch, and the time, or its part up to the second.
 type lineEncoder struct {
 	count int // of lines so far
 
-	stream       string
-	epoch        segment.Epoch
-	second       int64
-	start, clock sharedText
+	stream              string
+	epoch               segment.Epoch
+	second              int64
+	nanos               int64
+	start, clock, stamp sharedText
 }
 
 // sharedText is a copy of a short part of a line. It is empty if that part did not fit.
@@ -51,9 +52,19 @@ func (t *sharedText) set(text []byte) {
 func (e *lineEncoder) append(b []byte, row *coldload.ShardRow, token string) []byte {
 	e.count++
 	b = strconv.AppendUint(e.appendStart(b, row), uint64(row.Seq), 10)
-	t := time.Unix(0, row.Row.Time)
-	b = appendFraction(e.appendClock(b, t), t.Nanosecond())
-	return appendLineEnd(append(b, 'Z'), row, token)
+	return appendLineEnd(e.appendStamp(b, row.Row.Time), row, token)
+}
+
+// appendStamp appends the whole time, which the rows of one append usually share.
+func (e *lineEncoder) appendStamp(b []byte, nanos int64) []byte {
+	if e.stamp.n > 0 && nanos == e.nanos {
+		return append(b, e.stamp.bytes[:e.stamp.n]...)
+	}
+	from, t := len(b), time.Unix(0, nanos)
+	b = append(appendFraction(e.appendClock(b, t), t.Nanosecond()), 'Z')
+	e.nanos = nanos
+	e.stamp.set(b[from:])
+	return b
 }
 
 func (e *lineEncoder) appendStart(b []byte, row *coldload.ShardRow) []byte {

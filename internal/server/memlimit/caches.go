@@ -33,7 +33,7 @@ func (h Heap) MirrorTail(chains int) int {
 	return int(h.Share(32, max(defaultMirrorTails, n*usefulTailBytes)) / n)
 }
 
-// SharedRefs returns the bytes of downloaded rows that cursors share.
+// SharedRefs returns the bytes of published rows that cursors and repeated reads share.
 func (h Heap) SharedRefs() int64 { return h.Share(64, defaultSharedRefs) }
 
 // RecentPlans returns the bytes in which a writer keeps where its recently read streams start.
