@@ -467,3 +467,28 @@ func TestRunningAuditorCompletesReceiptsBetweenItsUsualPasses(t *testing.T) {
 		}
 	})
 }
+
+func TestOverdueReceiptsAreCountedWhileDeletesAreHeld(t *testing.T) {
+	t.Parallel()
+	x := settledTier(t, packedRow)
+	stepped := &steppedCatalog{Catalog: x.DB}
+	x.auditor = x.newAuditor("a", auditor.Config{}, x.primary, stepped)
+	once(x.Tier, x.auditor)
+	id := x.erase("secret", 2)
+	stepped.ahead = time.Hour
+	x.audit(id, 0)
+	if s := x.auditor.Summary(); s.Held == "" || s.Receipts != (erased.Totals{Pending: 1, Overdue: 1}) {
+		t.Errorf("held: %q; totals: %+v", s.Held, s.Receipts)
+	}
+}
+
+// steppedCatalog is a catalog whose clock was set ahead.
+type steppedCatalog struct {
+	catalog.Catalog
+	ahead time.Duration
+}
+
+func (c *steppedCatalog) Now(ctx context.Context) (time.Time, error) {
+	now, err := c.Catalog.Now(ctx)
+	return now.Add(c.ahead), err
+}

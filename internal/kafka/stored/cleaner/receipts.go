@@ -68,7 +68,11 @@ func (c *pass) checkReceipts(ctx context.Context) error {
 		c.host.SetError(receiptsItem, nil)
 		return nil
 	}
-	if err := r.begin(ctx); err != nil {
+	err = r.begin(ctx)
+	if errors.Is(err, ErrHeld) {
+		return r.countOnly(ctx)
+	}
+	if err != nil {
 		return err
 	}
 	if r.scheduled {
@@ -92,6 +96,16 @@ func (c *pass) checkReceipts(ctx context.Context) error {
 	if r.scheduled {
 		c.host.SetError(receiptsItem, nil)
 	}
+	return nil
+}
+
+// countOnly keeps the alert for overdue receipts working while deletes are suspended.
+func (r *receiptRound) countOnly(ctx context.Context) error {
+	totals, err := erasure.CountPending(ctx, r.state, r.timing.Now)
+	if err != nil {
+		return err
+	}
+	r.setReceipts(totals)
 	return nil
 }
 
@@ -298,7 +312,7 @@ func (r *receiptRound) pruneReceipts(ctx context.Context) error {
 
 // deleteRecords applies and journals changes until prepare returns none.
 func (c *pass) deleteRecords(ctx context.Context, prepare func() ([]catalog.StateChange, error)) error {
-	return journal.BatchRepeatable(ctx, func(ctx context.Context) error {
+	err := journal.BatchRepeatable(ctx, func(ctx context.Context) error {
 		for {
 			changes, err := prepare()
 			if err != nil {
@@ -307,13 +321,13 @@ func (c *pass) deleteRecords(ctx context.Context, prepare func() ([]catalog.Stat
 			if len(changes) == 0 {
 				return nil
 			}
-			_, err = c.state.UpdateState(ctx, changes...)
-			if errors.Is(err, catalog.ErrConflict) {
-				return nil // a later pass continues
-			}
-			if err != nil {
+			if _, err := c.state.UpdateState(ctx, changes...); err != nil {
 				return err
 			}
 		}
 	})
+	if errors.Is(err, catalog.ErrConflict) {
+		return nil // a later pass continues
+	}
+	return err
 }
