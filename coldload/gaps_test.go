@@ -4,11 +4,14 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/harness/tiertest"
+	"github.com/strandline/strandline/internal/kafka/stored/records"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -99,5 +102,39 @@ func TestTrimRefusesACleaningInFlight(t *testing.T) {
 	}
 	if _, err := x.Catalog.CommitRewrite(t.Context(), rewrite); !errors.Is(err, catalog.ErrConflict) {
 		t.Fatalf("got %v, want a conflict", err)
+	}
+}
+
+func TestPausedReadSeesAnErasure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x, rows := interleavedRows(t), 0
+		for _, err := range reader(t, x, coldload.Config{}).Rows(t.Context(), "a", segment.Pos{}, segment.Pos{}) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			if rows++; rows == 32 {
+				x.Erase("a", x.Rows["a"][40].Seq, x.Rows["a"][59].Seq)
+				x.Clock.Advance(tiertest.ReadGrace)
+				time.Sleep(erasure.Wait)
+			}
+		}
+		if rows != 58 {
+			t.Fatalf("%d rows, want 58", rows)
+		}
+	})
+}
+
+// Without offsets, only its seqs say which rows a gap has.
+func TestPlainGapsSpanNoOtherStream(t *testing.T) {
+	x := interleavedRows(t)
+	x.Clean(keepEvery(1000, 1<<20))
+	w, gaps := &records.Watcher{Gaps: true}, 0
+	for _, err := range reader(t, x, coldload.Config{}).RowsWithin(t.Context(), "a", segment.Pos{}, coldload.Bounds{Watcher: w}) {
+		if gaps++; err != nil || !w.Gap || w.Count != 3 || w.Last != w.First+2 {
+			t.Fatalf("%+v, %v", w.Origin, err)
+		}
+	}
+	if gaps != 20 {
+		t.Fatalf("%d gaps, want one for each batch", gaps)
 	}
 }

@@ -157,7 +157,7 @@ func (w *Writer) deletedEnds(ctx context.Context) (map[segment.Shard]segment.Seq
 	return ends, err
 }
 
-// evict unlinks the segments of condemned slots and all spare files. With HydrateAll it
+// evict unlinks the segments and saved tails of condemned slots, and all spare files. With HydrateAll it
 // keeps the segments that begin at or after deletedEnd. finished is false if a segment
 // has to wait for its checkpoint.
 func (s *shardLog) evict(ctx context.Context, row *catalog.ChainRow, deletedEnd segment.Seq) (finished bool, err error) {
@@ -184,7 +184,7 @@ func (s *shardLog) evict(ctx context.Context, row *catalog.ChainRow, deletedEnd 
 		return false, err
 	}
 	left := s.wal.Sealed()
-	return len(left) == 0 || left[0].ID > last, errors.Join(rollErr, s.wal.DropSpares())
+	return len(left) == 0 || left[0].ID > last, errors.Join(rollErr, s.wal.DropSpares(), s.wal.DropTorn(row.Condemned))
 }
 
 // condemnedEnd is the first sequence number that is not in a condemned slot.

@@ -96,6 +96,7 @@ func TestDeletedRowsLeaveTheDisk(t *testing.T) {
 			if err := wr.evict(t.Context(), done); err != nil || len(filesContaining(t, s, secret)) == 0 {
 				t.Fatalf("no local copy before the delete: %v", err)
 			}
+			noError(t, os.WriteFile(filepath.Join(s.dir, segment.TornName(1)), []byte(secret), 0o600))
 			w.deleteAndCondemn("gone")
 			if err := wr.evict(t.Context(), done); err != nil {
 				t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline/strandline/internal/catalog/formatlevel"
+	"github.com/strandline/strandline/internal/harness/tiertest"
 	"github.com/strandline/strandline/internal/streams/namespace"
 	"github.com/strandline/strandline/internal/streams/producerwindow"
 	"github.com/strandline/strandline/segment"
@@ -275,4 +276,27 @@ func TestProducerCannotTakeARequestsName(t *testing.T) {
 			f.Errorf("got %v", err)
 		}
 	})
+}
+
+func TestRetryOfARequestBringsNoErasedRowBack(t *testing.T) {
+	t.Parallel()
+	w, streams := newWorld(t, 1), names("s", 20)
+	noError(t, formatlevel.Upgrade(t.Context(), w.cat))
+	w.window.Recent = 4
+	small := smallWindow(producerwindow.Limits{Time: 24 * time.Hour})
+	wr := w.open("a", small)
+	shareEntries(t, wr)
+	request := newSentRequest(t, "whole", AckShared)
+	request.send(wr, streams...)
+	w.mustClose(wr)
+	set, err := w.options("a").Classes.Set(string(segment.ClassStandard))
+	noError(t, err)
+	oneRow, twoRows := streams[1], streams[15]
+	isFirst := func(r *segment.Row) bool {
+		return r.Seq == request.stored[oneRow].Seq || r.Seq == request.stored[twoRows].Seq
+	}
+	(&tiertest.Tier{T: t, Catalog: w.cat, Store: set[0]}).Clean(tiertest.Cleaning{Streams: []string{oneRow, twoRows}, Dead: isFirst})
+	wr = w.open("b", small)
+	defer w.mustClose(wr)
+	wantRefused(t, wr, keyedAppends("whole", "row", AckShared, oneRow, twoRows), ErrRetryUnverifiable)
 }

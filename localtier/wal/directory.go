@@ -15,6 +15,7 @@ import (
 type listing struct {
 	segments []segment.ID // ascending
 	tmp      []string     // unfinished files of ours
+	torn     []segment.ID // of the segments that have a saved tail
 	spares   []string
 	identity bool
 }
@@ -28,6 +29,11 @@ func list(fsys FS, dir string) (listing, error) {
 	for _, name := range names {
 		if id, ok := segment.ParseFileName(name); ok {
 			ls.segments = append(ls.segments, id)
+		}
+		if stem, ok := strings.CutSuffix(name, ".torn"); ok {
+			if id, ok := segment.ParseFileName(stem + ".seg"); ok {
+				ls.torn = append(ls.torn, id)
+			}
 		}
 		if _, ok := parseSpareName(name); ok {
 			ls.spares = append(ls.spares, name)

@@ -3,6 +3,7 @@ package wal
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 
@@ -65,4 +66,22 @@ func planHousekeep(sealed []SealedSegment, newest segment.ID, checkpoint Offset,
 		n++
 	}
 	return append([]SealedSegment(nil), sealed[:n]...)
+}
+
+// DropTorn removes the saved tails of the segments before end. Their rows were never acknowledged,
+// but a retry may have stored them in the log, from where they can be deleted or erased.
+func (l *Log) DropTorn(end segment.ID) error {
+	ls, err := list(l.fs, l.dir)
+	if err != nil {
+		return fmt.Errorf("list the saved tails: %w", err)
+	}
+	for _, id := range ls.torn {
+		if id >= end {
+			continue
+		}
+		if err := l.fs.Remove(tornPath(l.dir, id)); err != nil && !vanished(err) {
+			return fmt.Errorf("remove a saved tail: %w", err)
+		}
+	}
+	return nil
 }

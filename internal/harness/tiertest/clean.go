@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -31,6 +32,19 @@ func (x *Tier) Clean(c Cleaning) int64 {
 	_, err := x.Catalog.CommitRewrite(x.T.Context(), rewrite)
 	x.must(err)
 	return size
+}
+
+// Erase adds rows of x.Chain to the mask, in ascending order. It needs only T, Catalog and Chain.
+func (x *Tier) Erase(stream string, seqs ...segment.Seq) {
+	x.T.Helper()
+	var b erasure.SeqsBuilder
+	for _, seq := range seqs {
+		b.Add(seq)
+	}
+	p, err := erasure.Prepare(x.T.Context(), x.Catalog, []erasure.Entry{{Chain: x.Chain, Stream: erasure.TagOf(stream), Seqs: b.Seqs()}})
+	x.must(err)
+	_, err = x.Catalog.UpdateState(x.T.Context(), p.Changes...)
+	x.must(err)
 }
 
 // PrepareCleaning is Clean without the commit.

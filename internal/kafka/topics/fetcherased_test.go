@@ -90,7 +90,7 @@ func TestCachedRecordsAreNotSentOnceErased(t *testing.T) {
 		restart           bool
 		cached            func(w *topicWriter, at prefetchKey) bool
 	}{
-		"prepared": {1, 2 * minFrameStop, 1, false, func(w *topicWriter, at prefetchKey) bool { return w.prefetches.preparedAt(at) != nil }},
+		"prepared": {1, 2 * minFrameStop, 2, false, func(w *topicWriter, at prefetchKey) bool { return w.prefetches.preparedAt(at) != nil }},
 		"prefetch": {2, 20_000, 1, true, func(w *topicWriter, at prefetchKey) bool { return len(w.prefetches.view(at).chunks) > 0 }},
 		"open":     {1, 20_000, 3, true, func(w *topicWriter, at prefetchKey) bool { return w.readers.has(at) }},
 	} {
@@ -134,5 +134,25 @@ func TestDetachedReadReturnsNoErasedRecord(t *testing.T) {
 		}
 		x.GetDelay.Store(0)
 		w.wantSurvivors(fetchOfAll(1), 0, 3, x.eraseOffsets(1, 1))
+	})
+}
+
+func TestRetryOfAnErasedBatchInAnOpenTransaction(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w, c := x.start(), x.txnClient(1)
+		w.create("orders", 1)
+		c.begin(w, 1)
+		retry := c.batch(0, 2)
+		for range 3 {
+			c.send(w, 1, 2)
+		}
+		w.Stop()
+		x.Audit()
+		x.keepOnly(1, 0, x.eraseOffsets(1, 1))
+		w = x.start()
+		x.Must(w.store(retry))
+		x.Must(w.Log.Flush(t.Context()))
+		c.commit()
+		w.wantSurvivors(committedFetch(1, 0, 1<<20), 0, 6, []int64{0, 2, 3, 4, 5})
 	})
 }

@@ -259,6 +259,7 @@ var stories = []story{
 
 	{name: "row-in-slot", is: check.IsLive, do: row(func(*tiertest.Tier) check.RowQuestion { return at(2) })},
 	{name: "row-read", is: check.IsLive, do: row(func(*tiertest.Tier) check.RowQuestion { return reading(at(2)) })},
+	{name: "row-erased", is: check.IsErased, do: row(func(x *tiertest.Tier) check.RowQuestion { x.Erase("a", 2); return reading(at(2)) })},
 	{name: "row-settled", is: check.IsLive, do: row(func(x *tiertest.Tier) check.RowQuestion { x.Settle(1); return reading(at(27)) })},
 	{name: "row-first", is: check.IsLive, do: row(func(x *tiertest.Tier) check.RowQuestion {
 		settled(x)

@@ -8,7 +8,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/powercut"
+	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -82,6 +84,29 @@ func TestSalvageSkipsRowsThatALaterRebuildRecovered(t *testing.T) {
 					s.Errorf("%+v, want %d of 3 rows appended", got, c.appended)
 				}
 			})
+		})
+	}
+}
+
+func TestSalvageBringsNoErasedRowBack(t *testing.T) {
+	for _, includeDeleted := range []bool{false, true} {
+		onSite(t, func(s *site) {
+			s.slot("other")
+			s.appendAt(localtier.Producer{}, localtier.AckShared, 1, 2, 3)
+			s.slot("other")
+			s.abandon()
+			var middle erasure.SeqsBuilder
+			middle.Add(must(s.Catalog.Stream(s.ctx, "s")).Last.Seq - 1)
+			commit := must(erasure.Prepare(s.ctx, s.Catalog, []erasure.Entry{{Chain: segment.Chain{Epoch: 1}, Stream: erasure.TagOf("s"), Seqs: middle.Seqs()}}))
+			s.ok(journal.Batch(s.ctx, func(ctx context.Context) error {
+				_, err := s.Catalog.UpdateState(ctx, commit.Changes...)
+				return err
+			}))
+			s.damageSlot(2, false)
+			s.rebuild()
+			if got := s.salvageWith(localtier.SalvageOptions{IncludeDeleted: includeDeleted}); got.Rows != 2 || got.Masked["s"] != 1 {
+				s.Errorf("%+v, want 2 of 3 rows appended", got)
+			}
 		})
 	}
 }

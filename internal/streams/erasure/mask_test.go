@@ -254,3 +254,15 @@ func TestUnreadableMaskFailsReads(t *testing.T) {
 		}
 	}
 }
+
+// A restore reads a snapshot's records and the surviving catalog's, in either order.
+func TestOlderRecordsAreOutdated(t *testing.T) {
+	cat := memory.New(memory.Options{})
+	older, newer := commitRows(t, cat, rowsOf("a", seqsOf(1))), commitRows(t, cat, rowsOf("a", seqsOf(5)))
+	for i, old := range older.Changes {
+		current := newer.Changes[i].Value
+		if !IsOutdated(old.Key, old.Value, current) || IsOutdated(old.Key, current, old.Value) || IsOutdated(old.Key, old.Value, nil) {
+			t.Errorf("the versions of %s are not ordered", old.Key)
+		}
+	}
+}
