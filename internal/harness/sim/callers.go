@@ -74,7 +74,7 @@ func (c *httpClient) send(method, path, body string, header http.Header) (r repl
 		return r
 	}
 	req.Header = header
-	unpublished := c.p.sim.check.watchUnpublished()
+	unpublished, began := c.p.sim.check.watchUnpublished(), time.Now()
 	resp, err := transport{c.p}.RoundTrip(req)
 	if err != nil {
 		return r
@@ -91,7 +91,7 @@ func (c *httpClient) send(method, path, body string, header http.Header) (r repl
 	if r.lines, r.end, err = linesOf(resp.StatusCode, r.body); err != nil {
 		c.p.sim.check.violated(ruleResponse, "%s: %s %s: %v", c.p.name, method, target, err)
 	}
-	c.p.sim.check.received(c, r.lines, unpublished)
+	c.p.sim.check.received(c, r.lines, began, unpublished)
 	if interrupted && r.end.Code == "fine" {
 		r.end.Code = codeNoResponse
 	}

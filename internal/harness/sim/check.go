@@ -42,6 +42,7 @@ type checker struct {
 	topics   topicModel
 	txns     transactionModel
 	backups  backupModel
+	erasures erasureLedger
 	changes  uint64
 
 	lives map[string][]segment.Pos // by stream: the position after its last row, each time it was forgotten
@@ -129,6 +130,7 @@ func (k *checker) after(c *call) {
 		}
 	})
 	k.mirrored()
+	k.checkReceipts()
 	if strings.HasPrefix(c.key, statetable.SessionLoss) {
 		k.evidenceJustified()
 	}

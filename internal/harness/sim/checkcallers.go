@@ -2,6 +2,7 @@ package sim
 
 import (
 	"slices"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/memory"
@@ -89,7 +90,7 @@ func (k *checker) watchUnpublished() func() []*record {
 
 // received checks that each row of a response is published or mirrored, unless its shard had an
 // unpublished local row during the request.
-func (k *checker) received(c *httpClient, lines []line, unpublished func() []*record) {
+func (k *checker) received(c *httpClient, lines []line, began time.Time, unpublished func() []*record) {
 	epochs := k.sim.epochs()
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
@@ -99,6 +100,7 @@ func (k *checker) received(c *httpClient, lines []line, unpublished func() []*re
 		if rec == nil || top == nil {
 			continue // it is no row, or consecutive reports it
 		}
+		k.returned(c.p.name, began, rec)
 		row, shard := lines[i].row(), segment.ShardOf(rec.stream, top.Shards)
 		if k.model.stream(rec.stream).has(row) {
 			continue
@@ -131,8 +133,8 @@ func (k *checker) consecutive(rule Rule, c *httpClient, lines []line, fromStart 
 				}
 			case i > 0 && !t.has(lines[i-1].row()):
 				k.violated(rule, "%s received %s of %q and was not told that a takeover dropped its previous row, %s", who, row.at, stream, lines[i-1].row().at)
-			case (i > 0 || fromStart) && t.find(next) < t.find(row.at):
-				k.violated(rule, "%s received %s of %q and never %s", who, row.at, stream, t.at[t.find(next)])
+			case (i > 0 || fromStart) && k.skipErasable(stream, t.find(next)) < t.find(row.at):
+				k.violated(rule, "%s received %s of %q and never %s", who, row.at, stream, t.at[k.skipErasable(stream, t.find(next))])
 			}
 		}
 	})
@@ -199,7 +201,7 @@ func (k *checker) cursorPulled(c *httpClient, first *line, published int, acknow
 				published = max(published, t.find(segment.Pos{Epoch: r.chain.Epoch, Seq: r.seq}.Next()))
 			}
 		}
-		for i := t.find(live); i < published; i++ {
+		for i := k.skipErasable(c.stream, t.find(live)); i < published; i = k.skipErasable(c.stream, i+1) {
 			if when, ok := c.processed[t.row(i)]; !ok || when >= turn {
 				k.violated(ruleCursor, "the cursor of %s skipped %s of %q in pull %d", c.p.name, t.at[i], c.stream, turn)
 				return
@@ -229,7 +231,7 @@ func (k *checker) readEverything(c *httpClient, owner segment.Token, acknowledge
 		for _, r := range acknowledged {
 			at := segment.Pos{Epoch: r.chain.Epoch, Seq: r.seq}
 			kept := r.keptItsPosition() || at.Epoch == owner.Epoch && r.term == owner.Term
-			if kept && !at.Less(live) && read[at] != r.payload {
+			if kept && !r.mayBeErased && !at.Less(live) && read[at] != r.payload {
 				k.violated(ruleRead, "%s read %q in epoch %d term %d without %s, acknowledged earlier in term %d", c.p.name, r.stream, owner.Epoch, owner.Term, at, r.term)
 				return
 			}

@@ -23,7 +23,7 @@ const (
 type cleanState struct {
 	// Its topic has had a policy that allows these, at some time since it entered the log.
 	mayClean, mayExpire bool
-	// cleaned means that its ref now has a gap for it, and wasCleaned that some ref has had one.
+	// cleaned means that its ref now has a gap for it, and wasCleaned that some ref has had one or that it may be erased.
 	cleaned, wasCleaned bool
 	enteredIn           segment.Term
 }
@@ -57,7 +57,8 @@ func lastOfKeys(entries []*entry) map[string]*entry {
 
 // wasCleaned reports whether a read may omit a row.
 func (k *checker) wasCleaned(stream string, at segment.Pos) bool {
-	return slices.ContainsFunc(k.topics.entries[stream], func(e *entry) bool { return e.wasCleaned && e.pos == at })
+	cleaned := slices.ContainsFunc(k.topics.entries[stream], func(e *entry) bool { return e.wasCleaned && e.pos == at })
+	return cleaned || k.erasableAt(stream, at) != nil
 }
 
 // countsCutGaps reports whether a trim or rebuild may have divided a ref's gaps. Its tally is then that
@@ -115,7 +116,7 @@ func (k *checker) dividedByRebuild(r *catalog.Ref) bool {
 
 // checkCleaned follows every change of the refs. It checks what a replay would return at that moment.
 func (k *checker) checkCleaned(v memory.View) {
-	if !k.sim.cfg.cleans() && !k.sim.cfg.transacts() {
+	if cfg := &k.sim.cfg; !cfg.cleans() && !cfg.transacts() && !cfg.erases {
 		return
 	}
 	for _, part := range partitions {
@@ -138,7 +139,7 @@ func (k *checker) checkCleaned(v memory.View) {
 				k.gapJustified(e, served[e.key])
 				continue
 			}
-			if k.staysHidden(e); e.decision.visible() {
+			if k.staysHidden(e); e.decision.visible() && !e.mayBeErased {
 				served[e.key] = e
 			}
 			if was {
@@ -150,6 +151,9 @@ func (k *checker) checkCleaned(v memory.View) {
 
 // gapJustified checks a cleaned entry. older is the last one of its key that a read returns before it.
 func (k *checker) gapJustified(e, older *entry) {
+	if e.mayBeErased {
+		return
+	}
 	if d := e.decision; d != nil && d.wasAborted && !d.visible() {
 		if !e.wasCleaned && !k.sim.faultsOver {
 			k.sim.cover.hitLocked(k.sim, "cleaned an aborted record")
@@ -256,7 +260,7 @@ func (k *checker) replacedErased(v memory.View) {
 			continue
 		}
 		history := slices.DeleteFunc(k.historyOf(streamOf(part)), func(e *entry) bool {
-			return e.isHole() || !e.decision.visible() || !k.isLive(v, e.stream, e.shard, e.pos) || k.excused(exemptLostUncleaned, refFrom(v, e.stream, e.pos).Kind == catalog.RefLost)
+			return e.isHole() || e.mayBeErased || !e.decision.visible() || !k.isLive(v, e.stream, e.shard, e.pos) || k.excused(exemptLostUncleaned, refFrom(v, e.stream, e.pos).Kind == catalog.RefLost)
 		})
 		last := lastOfKeys(history)
 		for i, e := range history {

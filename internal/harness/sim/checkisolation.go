@@ -109,6 +109,7 @@ func (r isolatedRead) nativeRow(kind nativeKind, from segment.Pos, row *broker.R
 	if r.returns(string(kind), stored.payload); at.Less(from) {
 		r.violated("I7", "a %s of %q at %s got the row at %s", kind, row.Stream, from, at)
 	}
+	r.returned("a "+string(kind), r.began, r.model.byPayload[stored.payload])
 	if rec := r.model.byPayload[stored.payload]; rec != nil && kind == nativeCursor {
 		rec.pulled = true
 	}

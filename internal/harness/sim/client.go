@@ -31,6 +31,8 @@ func (p *process) serve(ctx context.Context, w *localtier.Writer, t catalog.Topo
 	}
 	rng := p.rand("consumer", p.served)
 	p.done.Go(func() { p.consume(named(ctx, "consumer"), w, t, rng) })
+	erasing := p.rand("eraser", p.served)
+	p.done.Go(func() { p.eraseStreams(named(ctx, "eraser"), w, t, erasing) })
 	p.watch(ctx, w)
 	end()
 	p.done.Wait()

@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/streams/producerwindow"
 	"github.com/strandline/strandline/internal/streams/reflimit"
+	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -85,6 +86,7 @@ type Config struct {
 	// prefixCursor replaces them with the members of a prefix cursor (WithPrefixCursor).
 	prefixCursor bool
 	idles        bool // see WithIdleExpiry
+	erases       bool // see WithErasures
 	forgets      bool // GCMaxAge is short in every seed
 	// finishes is how often a stream is deleted and then left alone, so that it can be forgotten.
 	finishes int
@@ -148,6 +150,8 @@ type Hooks struct {
 	Fetched func(*topics.Fetched)
 	// Key changes the key by which the product knows a record.
 	Key func([]byte) []byte
+	// Match changes the matcher of an erasure.
+	Match func(streamops.Match) streamops.Match
 	// Beat changes a heartbeat of the consumer protocol.
 	Beat func(*membership.Beat)
 	// NoConnectionAge gives each request of a transactional producer a new connection when it arrives.
@@ -207,6 +211,13 @@ func (h *Hooks) writer(w broker.Writer) broker.Writer {
 		return w
 	}
 	return h.Writer(w)
+}
+
+func (h *Hooks) match(m streamops.Match) streamops.Match {
+	if h.Match == nil {
+		return m
+	}
+	return h.Match(m)
 }
 
 func (h *Hooks) disk(name string, fs wal.FS) wal.FS {

@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/localtier"
@@ -55,10 +56,16 @@ func (k *checker) consumerCreated(p *process, shards []localtier.ShardStatus, c 
 
 // pull pulls once, which creates the consumer if necessary.
 func (p *process) pull(ctx context.Context, w *localtier.Writer, c segment.Chain) error {
+	began := time.Now()
 	rows, err := w.Pull(ctx, c.Shard, consumerName, 20)
 	if err != nil {
 		return err
 	}
+	p.sim.check.update(func() {
+		for _, row := range rows {
+			p.sim.check.returned(p.name+"'s consumer", began, p.sim.model.byPayload[string(row.Payload)])
+		}
+	})
 	all, err := w.Consumers(ctx, c.Shard)
 	if err != nil || len(all) == 0 {
 		return err
@@ -79,8 +86,8 @@ func (k *checker) pulled(p *process, shards []localtier.ShardStatus, c segment.C
 	k.sim.cat.View(func(v memory.View) {
 		for _, row := range rows {
 			for _, omitted := range history.between(cursor+1, row.Seq) {
-				if stream, seq := omitted.stream, omitted.seq; !omitted.hole && stream[0] != '~' && k.isLive(v, stream, c, segment.Pos{Epoch: c.Epoch, Seq: seq}) {
-					k.violated(ruleSkipped, "%s: a pull of chain %s omitted the live row %d of %q", p.name, c, seq, stream)
+				if k.shardReadNeeds(v, c, omitted) {
+					k.violated(ruleSkipped, "%s: a pull of chain %s omitted the live row %d of %q", p.name, c, omitted.seq, omitted.stream)
 				}
 			}
 			cursor = row.Seq

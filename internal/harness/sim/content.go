@@ -161,14 +161,20 @@ func (o *content) tally(r *catalog.Ref) (rows, sum uint64) {
 // addGap takes a gap's rows from the history, or from the part of it that the catalog has lost.
 func (k *checker) addGap(o *content, c *segment.Chunk, g *segment.Gap) {
 	chain := segment.Chain{Epoch: c.Epoch, Shard: c.Shard}
-	h := k.model.chain(chain)
+	h, plain := k.model.chain(chain), slices.Contains(streamNames, c.Stream)
 	lost := k.sim.back.lostBetween(chain, max(g.First, h.last()+1), g.Last+1)
 	for _, row := range slices.Concat(h.between(g.First, g.Last+1), lost) {
 		if row.stream == c.Stream {
 			at := segment.Pos{Epoch: c.Epoch, Seq: row.seq}
 			o.streams[c.Stream].add(at, chain, row.sum)
 			o.cleaned[streamPos{c.Stream, at}] = true
+			if plain {
+				k.plainGap(c.Stream, at)
+			}
 		}
+	}
+	if plain {
+		return
 	}
 	last, offset := segment.Pos{Epoch: c.Epoch, Seq: g.Last}, g.Offset+int64(g.Rows)-1
 	if !slices.ContainsFunc(k.topics.entries[c.Stream], func(e *entry) bool { return e.pos == last && e.offset == offset }) {

@@ -39,6 +39,9 @@ func (c *Config) callers() map[string]func(*httpClient) {
 	if c.prefixCursor {
 		return prefixCallers
 	}
+	if c.erases {
+		return erasingCallers
+	}
 	return callers
 }
 

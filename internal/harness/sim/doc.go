@@ -1,6 +1,6 @@
 // Package sim runs the real code of writers, auditors and readers against a bucket, a
 // catalog and disks in memory, in virtual time, from one seed; and holds the world to the
-// invariants I1 to I8 and I10 to I16 after every step, and, in the seeds of Calm, in which nothing goes
+// invariants I1 to I8 and I10 to I17 after every step, and, in the seeds of Calm, in which nothing goes
 // wrong, to I9 at the end.
 //
 //	seed ──> scheduler: which call of which process goes next, and what becomes of it
@@ -51,6 +51,7 @@
 //	deletes.go       their clients that delete a stream during conditional appends
 //	prefixmember.go  the members of a prefix cursor; checkprefix.go their rule
 //	idle.go          the client that appends just as a stream expires; I16
+//	erasures.go      the clients that erase rows; checkerasures.go I17
 //	topics.go        writers that serve topics and a group; topicclient.go their requests as steps
 //	producer.go      their producers; topicadmin.go their operator; member.go their consumers, with
 //	                 memberclassic.go and memberconsumer.go the two group protocols

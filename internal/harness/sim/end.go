@@ -38,6 +38,7 @@ func (s *Sim) settleAll() {
 		{"accept losses", s.acceptLosses},
 		{"finish the topics", s.finishTopics},
 		{"run dry", s.runDry},
+		{"complete the receipts", s.completeReceipts},
 		{"fsck", s.fsck},
 		{"read back", s.readBack},
 		{"follow to the end", s.catchUp},

@@ -279,6 +279,7 @@ func (k *checker) given(v memory.View, p *process, stream string, from segment.P
 			k.violated("I7", "%s read %q from %s and got %s after a later row, or twice", p.name, stream, from, r.at)
 			return next, false
 		}
+		k.returned(p.name, p.readBegan, k.erasableAt(stream, r.at))
 		k.skipped(v, p, stream, next, i)
 		k.passedOver(p, stream, at, next, i)
 		next, at = i+1, r.at.Next()

@@ -256,6 +256,11 @@ func (c *topicClient) fetchIsolated(part topics.Partition, from int64, maxBytes 
 		if f.Fetched, f.from = result[0], from; s.cfg.Hooks.Fetched != nil {
 			s.cfg.Hooks.Fetched(&f.Fetched)
 		}
+		s.check.update(func() {
+			for _, r := range f.records {
+				s.check.returned("a fetch", check.began, s.model.byPayload[r.payload])
+			}
+		})
 		if f.Err == nil && s.cfg.transacts() && t.p.alive() {
 			check.fetch(&f, committed)
 		}

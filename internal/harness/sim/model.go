@@ -58,6 +58,8 @@ type record struct {
 	at        segment.Seq
 
 	laterLife int // see enterLaterTopic
+
+	erasureState
 }
 
 // attemptAs is attempt for a client that draws its acknowledgement.

@@ -43,6 +43,7 @@ type process struct {
 	doomed        string                          // Sim.mu; the crash point that it is held at
 	held          []chan struct{}                 // Sim.mu; those that are held there, until it is dead
 	readEra       int                             // how often the catalog had been replaced when the current read began
+	readBegan     time.Time                       // of the current read
 	readStart     *liveness                       // when the current read began; nil after the faults
 	rebuilds      bool
 	witnessFailed atomic.Bool // a fault hit one of its requests for the witness
@@ -70,7 +71,7 @@ type process struct {
 // newBareProcess returns a process without a catalog or buckets.
 func (s *Sim) newBareProcess(name string) *process {
 	s.lives[name]++
-	p := &process{sim: s, name: name, life: s.lives[name], readEra: s.switches(), counts: map[string]int{}, uuids: map[string]int{}}
+	p := &process{sim: s, name: name, life: s.lives[name], readEra: s.switches(), readBegan: time.Now(), counts: map[string]int{}, uuids: map[string]int{}}
 	p.ctx, p.end = context.WithCancel(wakeup.Task{Await: p.yield}.Start(context.Background(), name))
 	return p
 }

@@ -216,6 +216,7 @@ func (k *checker) scanned(p *process, c segment.Chain, tip int, rows []coldload.
 				k.violated("I7", "%s scanned %s and got seq %d of %q, which is not the history's, or not in order", p.name, c, r.Seq, r.Stream)
 				return
 			}
+			k.returned(p.name, p.readBegan, k.model.byPayload[string(r.Payload)])
 			k.unscanned(v, p, c, next, r.Seq)
 			next = r.Seq + 1
 		}
@@ -229,12 +230,17 @@ func (k *checker) scanned(p *process, c segment.Chain, tip int, rows []coldload.
 
 func (k *checker) unscanned(v memory.View, p *process, c segment.Chain, from, to segment.Seq) {
 	for _, row := range k.model.chain(c).between(from, to) {
-		stream, seq := row.stream, row.seq
-		if !row.hole && stream[0] != '~' && k.isLive(v, stream, c, segment.Pos{Epoch: c.Epoch, Seq: seq}) {
-			k.violated("I7", "%s scanned %s and was not given seq %d of %q, which is live", p.name, c, seq, stream)
+		if k.shardReadNeeds(v, c, row) {
+			k.violated("I7", "%s scanned %s and was not given seq %d of %q, which is live", p.name, c, row.seq, row.stream)
 			return
 		}
 	}
+}
+
+// shardReadNeeds reports whether a read of a whole shard may not omit a row.
+func (k *checker) shardReadNeeds(v memory.View, c segment.Chain, row pastRow) bool {
+	at := segment.Pos{Epoch: c.Epoch, Seq: row.seq}
+	return !row.hole && row.stream[0] != '~' && k.isLive(v, row.stream, c, at) && k.erasableAt(row.stream, at) == nil
 }
 
 // atChainLoss is atLoss for a scan.

@@ -96,7 +96,7 @@ func (k *checker) restored(r *replay) {
 	k.sim.cover.hitLocked(k.sim, "replay within delete.retention.ms")
 	last := lastOfKeys(k.historyOf(streamOf(r.part)))
 	for _, key := range sortedKeys(r.table) {
-		if has, want := r.table[key], last[key]; !has.tombstone && want != nil && want.wasCleaned && want.tombstone && has.offset < want.offset && want.offset < r.at.offset {
+		if has, want := r.table[key], last[key]; !has.tombstone && want != nil && want.wasCleaned && !want.mayBeErased && want.tombstone && has.offset < want.offset && want.offset < r.at.offset {
 			k.violated(ruleTombstone, "a replay of %q took %v, and got %q at offset %d without its tombstone at %d", has.stream, time.Since(r.began), short(has.payload), has.offset, want.offset)
 		}
 	}

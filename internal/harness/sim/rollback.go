@@ -66,7 +66,7 @@ func (k *checker) switchedDuring(p *process) bool {
 func (p *process) beginRead() {
 	p.sim.applying.Lock()
 	defer p.sim.applying.Unlock()
-	p.readEra = p.sim.switches()
+	p.readEra, p.readBegan = p.sim.switches(), time.Now()
 	p.readStart = &liveness{maps.Clone(p.sim.check.live), maps.Clone(p.sim.check.rows)}
 }
 

@@ -28,6 +28,7 @@ var (
 	onlyClean       = flag.Bool("cleaning", false, "skip the seeds of TestSim that have no compacted topic")
 	onlyTxns        = flag.Bool("transactions", false, "skip the seeds of TestSim that have no transactions")
 	onlyImports     = flag.Bool("imports", false, "skip the seeds of TestSim that have no imports")
+	onlyErasures    = flag.Bool("erasures", false, "skip the seeds of TestSim that have no erasures")
 	smallWindow     = flag.Bool("small-window", false, "give every recommended seed small producer tables")
 	onlyRecommended = flag.Bool("recommended", false, "skip the seeds of TestSim that do not run the recommended configuration")
 	logs            = flag.Bool("logs", false, "print what the processes log")
@@ -107,7 +108,7 @@ func selected(n uint64) bool {
 	switch {
 	case *onlyTopics && !hasTopics(n), *onlyClean && !hasCleaning(n), *onlyTxns && !hasTransactions(n), *onlyRecommended && !isRecommended(n):
 		return false
-	case *onlyImports && !hasImports(n):
+	case *onlyImports && !hasImports(n), *onlyErasures && !hasErasures(n):
 		return false
 	}
 	return true
@@ -131,6 +132,9 @@ func hasTransactions(n uint64) bool { return hasTopics(n) && n%13 > 6 }
 
 // hasImports selects a quarter of the seeds with topics, by a modulus that no other choice uses.
 func hasImports(n uint64) bool { return hasTopics(n) && n%31%4 == 1 }
+
+// hasErasures selects a quarter of the seeds without imports, by a modulus that no other choice uses.
+func hasErasures(n uint64) bool { return n%37%4 == 2 && !hasImports(n) }
 
 func hasShortWindow(n uint64) bool { return n%17 == 9 || *short }
 
@@ -163,6 +167,9 @@ func ordinary(n uint64) sim.Config {
 	}
 	if hasImports(n) {
 		cfg = cfg.WithImports()
+	}
+	if hasErasures(n) {
+		cfg = cfg.WithErasures()
 	}
 	switch {
 	case isRecommended(n):
@@ -222,7 +229,7 @@ func (s *totals) add(r sim.Result) {
 
 // print says what was run, if it was many.
 func (s *totals) print() {
-	if s.seeds < round && !*onlyClean && !*onlyTxns && !*onlyImports && !*onlyRecommended {
+	if s.seeds < round && !*onlyClean && !*onlyTxns && !*onlyImports && !*onlyErasures && !*onlyRecommended {
 		return
 	}
 	took := time.Since(s.began)
@@ -249,7 +256,7 @@ func (s *totals) enough(t *testing.T) {
 	if err := r.Err(); err != nil || r.Coverage[rare] == 0 {
 		t.Errorf("the script for %q reached it %d times: %v", rare, r.Coverage[rare], err)
 	}
-	if s.seeds < coverSeeds || *onlyTopics || *onlyClean || *onlyTxns || *onlyImports || *onlyRecommended {
+	if s.seeds < coverSeeds || *onlyTopics || *onlyClean || *onlyTxns || *onlyImports || *onlyErasures || *onlyRecommended {
 		return
 	}
 	s.coverage[rare] += r.Coverage[rare]

@@ -158,6 +158,7 @@ func (k *checker) isNewest(name string, life int) bool {
 // entered follows a row's entry into the history.
 func (k *checker) entered(c segment.Chain, row slotRow, r *record) {
 	e := &entry{record: r, shard: c, pos: segment.Pos{Epoch: c.Epoch, Seq: row.seq}, sum: row.sum, offset: row.offset, salvaged: k.salvaging}
+	e.wasCleaned = r.mayBeErased
 	entries := k.topics.entries[r.stream]
 	for i, old := range entries {
 		replayed := old.pos == e.pos && old.sum == e.sum && old.offset == e.offset // all holes have the sum 0

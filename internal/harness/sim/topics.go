@@ -199,6 +199,7 @@ func (s *Sim) startTopics() {
 	creator.repeat(12*time.Second, creator.createTopics)
 	s.dropDue = s.dropDue || load.dropsLast
 	s.drawTopicEvents()
+	s.startErasingRecords()
 }
 
 // salvageDespiteLosses follows the error's advice if a partition's next offset is in a lost object.

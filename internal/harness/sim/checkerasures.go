@@ -1,0 +1,241 @@
+package sim
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/strandline/strandline/internal/auditor"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/streams/erasure"
+	"github.com/strandline/strandline/segment"
+)
+
+// The parts of I17.
+const (
+	ruleErasedRead Rule = "I17 read"    // no read that begins after an erasure returns its rows
+	ruleErasedOnly Rule = "I17 only"    // it removes no other row
+	ruleReceipt    Rule = "I17 receipt" // its receipt survives, and becomes complete once no bucket has its rows
+)
+
+// erasureState is what erasures may have done to a record, and have done.
+type erasureState struct {
+	mayBeErased bool
+	erasedAt    time.Time // when the first request that covers it succeeded
+}
+
+// erasureLedger is guarded by Sim.applying.
+type erasureLedger struct {
+	records  []*record // that may be erased
+	receipts []*promisedReceipt
+}
+
+type promisedReceipt struct {
+	id       string
+	rows     []*record
+	complete bool
+}
+
+// beginErasure draws acknowledged rows of the selected streams, often the newest. It returns nil if there are none.
+func (k *checker) beginErasure(name string, rng *rand.Rand, selected func(stream string) bool) *erasureRequest {
+	k.sim.applying.Lock()
+	defer k.sim.applying.Unlock()
+	acked := slices.DeleteFunc(slices.Clone(k.model.records), func(r *record) bool { return r.acked == "" || !selected(r.stream) })
+	if len(acked) == 0 {
+		return nil
+	}
+	q := &erasureRequest{stream: name}
+	for range 1 + rng.IntN(3) {
+		r := acked[len(acked)-1-rng.IntN(min(len(acked), 1<<rng.IntN(7)))]
+		q.rows = append(q.rows, r)
+		k.allowErasure(r)
+		for _, older := range k.olderValues(r) {
+			k.allowErasure(older)
+		}
+	}
+	return q
+}
+
+func (k *checker) allowErasure(r *record) {
+	if r.mayBeErased {
+		return
+	}
+	r.mayBeErased, k.erasures.records = true, append(k.erasures.records, r)
+	for _, e := range k.topics.entries[r.stream] {
+		e.wasCleaned = e.wasCleaned || e.record == r
+	}
+}
+
+// olderValues returns the records with the key of r that may precede it in its partition.
+func (k *checker) olderValues(r *record) []*record {
+	return slices.DeleteFunc(slices.Clone(k.model.records), func(other *record) bool {
+		follows := r.entry != nil && (other.entry == nil || !other.entry.pos.Less(r.entry.pos))
+		return r.key == "" || other.key != r.key || other.stream != r.stream || follows
+	})
+}
+
+func (k *checker) erasureSucceeded(q *erasureRequest, result erasureResult) {
+	k.sim.applying.Lock()
+	defer k.sim.applying.Unlock()
+	receipt := &promisedReceipt{id: result.Receipt}
+	k.erasures.receipts = append(k.erasures.receipts, receipt)
+	if result.Unchecked > 0 {
+		k.sim.cover.hitLocked(k.sim, "erasure with unchecked rows")
+		if k.sim.cfg.strict {
+			k.violated(ruleErasedRead, "an erasure of %q left %d rows unchecked, although nothing was lost", q.stream, result.Unchecked)
+		}
+		return
+	}
+	for _, r := range q.rows {
+		receipt.rows = append(append(receipt.rows, r), k.supersededBy(r)...)
+	}
+	for _, r := range receipt.rows {
+		if r.erasedAt.IsZero() {
+			r.erasedAt = time.Now()
+		}
+	}
+}
+
+// supersededBy returns the values that would become current if only r were erased.
+func (k *checker) supersededBy(r *record) (older []*record) {
+	e := r.entry
+	if e == nil || e.batch == nil || k.sim.cfg.clean.policyChanges > 0 || !topic.Compacts(k.topics.configs[e.batch.Topic]) {
+		return nil
+	}
+	history := k.historyOf(r.stream)
+	if lastOfKeys(history)[r.key] != e || e.life != k.topics.states[e.batch.Topic].life {
+		return nil
+	}
+	for _, other := range history {
+		if other.key == r.key && other.life == e.life && other.pos.Less(e.pos) && other.decision.visible() {
+			k.sim.cover.hitLocked(k.sim, "erasure of a key with older values")
+			older = append(older, other.record)
+		}
+	}
+	return older
+}
+
+// position returns where a record is in the history, or was before a rollback.
+func (r *record) position() segment.Pos { return segment.Pos{Epoch: r.in.Epoch, Seq: r.at} }
+
+// erasableAt returns the record at a position, if an erasure may have covered it.
+func (k *checker) erasableAt(stream string, at segment.Pos) *record {
+	for _, r := range k.erasures.records {
+		if r.stream == stream && (r.inHistory || r.was) && r.position() == at {
+			return r
+		}
+	}
+	return nil
+}
+
+// skipErasable returns the first index of a stream's history, from i on, whose row no erasure may have covered.
+func (k *checker) skipErasable(stream string, i int) int {
+	for t := k.model.stream(stream); i < len(t.at) && k.erasableAt(stream, t.at[i]) != nil; {
+		i++
+	}
+	return i
+}
+
+// isErased reports whether a record must be unreadable. A copy that salvage has made is not, because an
+// erasure does not cover quarantines.
+func (r *record) isErased() bool {
+	if r.erasedAt.IsZero() {
+		return false
+	}
+	if r.batch != nil {
+		return r.entry != nil && !r.entry.salvaged
+	}
+	return r.keptItsPosition()
+}
+
+// returned checks a record, which may be nil, that a read has returned.
+func (k *checker) returned(reader string, began time.Time, r *record) {
+	if r == nil || !r.isErased() || !began.After(r.erasedAt) || k.excusedAsStale() {
+		return
+	}
+	k.violated(ruleErasedRead, "%s got %q at %s of %q in a read that began %v after its erasure", reader, short(r.payload), r.position(), r.stream, began.Sub(r.erasedAt))
+}
+
+// plainGap checks a row for which an object has a gap, outside a partition.
+func (k *checker) plainGap(stream string, at segment.Pos) {
+	if k.erasableAt(stream, at) == nil {
+		k.violated(ruleErasedOnly, "an object has a gap for the row at %s of %q, which nobody has erased", at, stream)
+	}
+	k.sim.cover.hitLocked(k.sim, "erased row replaced with a gap")
+}
+
+// checkReceipts follows each change of the catalog. It checks the buckets when a receipt becomes complete.
+func (k *checker) checkReceipts() {
+	for _, promised := range k.erasures.receipts {
+		if promised.complete {
+			continue
+		}
+		if stored := k.storedReceipt(promised.id); stored != nil && stored.State == erasure.Complete {
+			promised.complete = true
+			k.sim.cover.hitLocked(k.sim, "receipt complete")
+			k.noCopyOf(promised)
+		}
+	}
+}
+
+func (k *checker) storedReceipt(id string) *erasure.Receipt {
+	found, err := erasure.Find(context.Background(), k.sim.cat, id)
+	if err != nil || len(found) == 0 {
+		return nil
+	}
+	return &found[0]
+}
+
+func (k *checker) noCopyOf(promised *promisedReceipt) {
+	for _, r := range promised.rows {
+		if !r.isErased() {
+			continue
+		}
+		for _, key := range sortedKeys(k.objects) {
+			t, at := k.objects[key].kept[r.stream], r.position()
+			if t == nil {
+				continue
+			}
+			rows, sum := t.span(at, at)
+			if rows > 0 && k.model.stream(r.stream).has(got{at, sum}) && k.sim.stands(key) {
+				k.violated(ruleReceipt, "receipt %s is complete, but %s has %q at %s of %q", promised.id, key, short(r.payload), at, r.stream)
+				return
+			}
+		}
+	}
+}
+
+// completeReceipts follows the other duties, which have removed every copy by then.
+func (s *Sim) completeReceipts() error {
+	if len(s.check.erasures.receipts) == 0 {
+		return nil
+	}
+	p, err := s.endProcess(nil)
+	if err != nil {
+		return err
+	}
+	defer p.end()
+	a, err := p.newAuditor(true)
+	if err != nil {
+		return err
+	}
+	if _, err := a.Once(p.ctx, auditor.OnceOptions{}); err != nil {
+		return err
+	}
+	s.check.update(s.check.receiptsComplete)
+	return nil
+}
+
+func (k *checker) receiptsComplete() {
+	for _, promised := range k.erasures.receipts {
+		switch stored := k.storedReceipt(promised.id); {
+		case stored == nil:
+			k.violated(ruleReceipt, "receipt %s was acknowledged, but the catalog does not have it", promised.id)
+		case stored.State == erasure.Complete:
+			k.noCopyOf(promised)
+		case !k.excusedByLostObject():
+			k.violated(ruleReceipt, "receipt %s is still pending: %+v", promised.id, stored.Reasons)
+		}
+	}
+}
