@@ -89,7 +89,7 @@ func explainPrefixCursor(ctx context.Context, c *client.Client, stream, name str
 	if !errors.Is(err, client.ErrNoConsumer) && !errors.Is(err, client.ErrNoStream) {
 		return err
 	}
-	all, _ := c.Cursors(ctx, "") // without the listing, the error stands by itself
+	all, _ := c.Cursors(ctx, "") // without the listing, the error is returned as it is
 	for _, k := range all {
 		if k.Prefix != nil && *k.Prefix == strings.TrimSuffix(stream, "*") && k.Name == name {
 			return fmt.Errorf("%w; for the prefix cursor of that name, use --prefix %q instead of the stream", err, *k.Prefix)

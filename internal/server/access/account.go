@@ -27,7 +27,7 @@ func (r Resource) String() string {
 }
 
 // Account is what one token or user is using of one server. It is safe for concurrent use. A nil
-// *Account stands for all callers without a name: it has no quota, and counts nothing.
+// *Account represents all callers without a name: it has no quota, and counts nothing.
 type Account struct {
 	name     string
 	counters *counters   // shared with others, if the server has too many callers

@@ -199,7 +199,7 @@ func (m *Manager) deletesFrom(ctx context.Context, d *deletion, next segment.Seq
 	return found || err != nil
 }
 
-// Overtaken reports whether a chain's mark stands for a row that is still unacknowledged.
+// Overtaken reports whether a chain's mark covers a row that is still unacknowledged.
 func (m *Manager) Overtaken(ctx context.Context, p *ChainProgress) (bool, error) {
 	if p.Deleted < p.At.Uploaded {
 		return false, nil
