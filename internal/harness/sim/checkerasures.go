@@ -37,11 +37,11 @@ type promisedReceipt struct {
 	complete bool
 }
 
-// beginErasure draws acknowledged rows of the selected streams, often the newest. It returns nil if there are none.
-func (k *checker) beginErasure(name string, rng *rand.Rand, selected func(stream string) bool) *erasureRequest {
+// beginErasure draws acknowledged rows of some streams, often the newest. It returns nil if there are none.
+func (k *checker) beginErasure(name string, rng *rand.Rand, streams ...string) *erasureRequest {
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
-	acked := slices.DeleteFunc(slices.Clone(k.model.records), func(r *record) bool { return r.acked == "" || !selected(r.stream) })
+	acked := slices.DeleteFunc(slices.Clone(k.model.records), func(r *record) bool { return r.acked == "" || !slices.Contains(streams, r.stream) })
 	if len(acked) == 0 {
 		return nil
 	}
@@ -85,7 +85,9 @@ func (k *checker) erasureSucceeded(q *erasureRequest, result erasureResult) {
 		if k.sim.cfg.strict {
 			k.violated(ruleErasedRead, "an erasure of %q left %d rows unchecked, although nothing was lost", q.stream, result.Unchecked)
 		}
-		return
+		if k.excusedByLostObject() {
+			return
+		}
 	}
 	for _, r := range q.rows {
 		receipt.rows = append(append(receipt.rows, r), k.supersededBy(r)...)

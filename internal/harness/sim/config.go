@@ -172,6 +172,8 @@ type Hooks struct {
 	NoJournal bool
 	// NoRoundLimit lets the listings of a backup take any time.
 	NoRoundLimit bool
+	// Rebuilt wraps the catalog that a rebuild fills.
+	Rebuilt func(catalog.Catalog) catalog.Catalog
 	// Index changes the temporary catalog of a read that uses only the buckets.
 	Index func(context.Context, catalog.StateStore) error
 	// Skip names guards that the catalog does not ask.
@@ -218,6 +220,13 @@ func (h *Hooks) match(m streamops.Match) streamops.Match {
 		return m
 	}
 	return h.Match(m)
+}
+
+func (h *Hooks) rebuilt(c catalog.Catalog) catalog.Catalog {
+	if h.Rebuilt == nil {
+		return c
+	}
+	return h.Rebuilt(c)
 }
 
 func (h *Hooks) disk(name string, fs wal.FS) wal.FS {

@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"math/rand/v2"
 	"net/http"
 	"strings"
@@ -71,6 +72,13 @@ func (p *process) eraseAt(ctx context.Context, session *broker.Session, q *erasu
 	return err
 }
 
+// repeatErasure sends a request, which may be nil, a few times if it fails.
+func (p *process) repeatErasure(ctx context.Context, q *erasureRequest, send func(*erasureRequest) error) {
+	for tries := 4; q != nil && tries > 0 && send(q) != nil && p.pause(ctx, time.Second); {
+		tries--
+	}
+}
+
 // eraseStreams is the client of a writer that serves neither HTTP nor topics.
 func (p *process) eraseStreams(ctx context.Context, w *localtier.Writer, t catalog.Topology, rng *rand.Rand) {
 	cfg := &p.sim.cfg
@@ -88,11 +96,11 @@ func (p *process) eraseStreams(ctx context.Context, w *localtier.Writer, t catal
 		if p.sim.ownerOf(stream) != p.name {
 			continue
 		}
-		if q := p.sim.check.beginErasure(stream, rng, func(name string) bool { return name == stream }); q != nil {
+		p.repeatErasure(ctx, p.sim.check.beginErasure(stream, rng, stream), func(q *erasureRequest) error {
 			request, cancel := context.WithTimeout(ctx, 20*time.Second)
-			_ = p.eraseAt(request, st.Broker.As(broker.Caller{}), q) // the rules allow either outcome of a failure
-			cancel()
-		}
+			defer cancel()
+			return p.eraseAt(request, st.Broker.As(broker.Caller{}), q)
+		})
 	}
 }
 
@@ -104,9 +112,9 @@ func (s *Sim) startErasingRecords() {
 	c := s.newTopicClient()
 	c.repeat(erasurePace, func() {
 		stream := streamOf(partitions[c.rng.IntN(len(partitions))])
-		if q := s.check.beginErasure(stream, c.rng, func(name string) bool { return name == stream }); q != nil {
-			_ = c.do("erase", stream, func(ctx context.Context, t *topicServer) error { return t.p.eraseAt(ctx, t.session(), q) }) // likewise
-		}
+		c.p.repeatErasure(c.p.ctx, s.check.beginErasure(stream, c.rng, stream), func(q *erasureRequest) error {
+			return c.do("erase", stream, func(ctx context.Context, t *topicServer) error { return t.p.eraseAt(ctx, t.session(), q) })
+		})
 	})
 }
 
@@ -116,20 +124,21 @@ func (c *httpClient) erase() {
 	if !c.pause(erasurePace/2) || formatlevel.Upgrade(c.p.ctx, c.p.catalog) != nil {
 		return
 	}
-	q := k.beginErasure(prefix, c.rng, func(name string) bool { return name == streamNames[0] || name == streamNames[1] })
-	if q == nil {
-		return
-	}
-	body, _ := json.Marshal(struct { // it cannot fail
-		Prefix   string   `json:"prefix"`
-		Contains []string `json:"contains"`
-	}{prefix, q.texts()})
-	for tries := 3; tries > 0 && c.pause(time.Second); tries-- {
+	c.p.repeatErasure(c.p.ctx, k.beginErasure(prefix, c.rng, streamNames[:2]...), func(q *erasureRequest) error {
+		body, _ := json.Marshal(struct { // it cannot fail
+			Prefix   string   `json:"prefix"`
+			Contains []string `json:"contains"`
+		}{prefix, q.texts()})
 		r := c.send(http.MethodPost, "erasures", string(body), http.Header{"Content-Type": {"application/json"}})
-		var result erasureResult
-		if c.outcome("erase", &r, "unpublished-rows") == "fine" && json.Unmarshal(r.body, &result) == nil {
-			k.erasureSucceeded(q, result)
-			return
+		if c.outcome("erase", &r, "unpublished-rows") != "fine" {
+			return errors.New(r.end.Code)
 		}
-	}
+		var result erasureResult
+		if err := json.Unmarshal(r.body, &result); err != nil {
+			k.violated(ruleResponse, "%s: the result of an erasure: %v", c.p.name, err)
+			return err
+		}
+		k.erasureSucceeded(q, result)
+		return nil
+	})
 }

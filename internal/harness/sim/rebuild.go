@@ -142,7 +142,7 @@ func (p *process) rebuild(wait func(context.Context, time.Duration) error) error
 			s.applying.Lock()
 			defer s.applying.Unlock()
 			r.loading, r.dropped = true, true
-			return verbs.Around(fresh, p.verb), nil
+			return s.cfg.Hooks.rebuilt(verbs.Around(fresh, p.verb)), nil
 		},
 	}
 	if !r.dropped {
