@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/segment"
 )
@@ -45,7 +46,7 @@ func (k *checker) beginErasure(name string, rng *rand.Rand, streams ...string) *
 	if len(acked) == 0 {
 		return nil
 	}
-	q := &erasureRequest{stream: name}
+	q := &erasureRequest{stream: name, failoverReported: k.reportsFailover()}
 	for range 1 + rng.IntN(3) {
 		r := acked[len(acked)-1-rng.IntN(min(len(acked), 1<<rng.IntN(7)))]
 		q.rows = append(q.rows, r)
@@ -82,8 +83,8 @@ func (k *checker) erasureSucceeded(q *erasureRequest, result erasureResult) {
 	k.erasures.receipts = append(k.erasures.receipts, receipt)
 	if result.Unchecked > 0 {
 		k.sim.cover.hitLocked(k.sim, "erasure with unchecked rows")
-		if k.sim.cfg.strict {
-			k.violated(ruleErasedRead, "an erasure of %q left %d rows unchecked, although nothing was lost", q.stream, result.Unchecked)
+		if k.sim.cfg.strict && !q.failoverReported && !k.reportsFailover() {
+			k.violated(ruleErasedRead, "an erasure of %q left %d rows unchecked, although nothing was lost or reported", q.stream, result.Unchecked)
 		}
 		if k.excusedByLostObject() {
 			return
@@ -97,6 +98,12 @@ func (k *checker) erasureSucceeded(q *erasureRequest, result erasureResult) {
 			r.erasedAt = time.Now()
 		}
 	}
+}
+
+// reportsFailover reports whether the catalog says that a replaced writer's disk may have rows.
+func (k *checker) reportsFailover() bool {
+	failovers, err := stranded.List(context.Background(), k.sim.cat)
+	return err == nil && len(failovers) > 0
 }
 
 // supersededBy returns the values that would become current if only r were erased.

@@ -18,7 +18,7 @@ import (
 )
 
 // erasurePace is the longest pause between two erasures of one client.
-const erasurePace = 30 * time.Second
+const erasurePace = 20 * time.Second
 
 // erasingCallers replace callers in a run with brokers and erasures.
 var erasingCallers = map[string]func(*httpClient){
@@ -37,6 +37,8 @@ func (c Config) WithErasures() Config {
 type erasureRequest struct {
 	stream string // or a prefix
 	rows   []*record
+
+	failoverReported bool // when it began
 }
 
 // erasureResult is what the checker needs of a response.
