@@ -2,8 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -22,6 +20,8 @@ type DeleteOptions struct {
 	// writer or failing with ErrUnpublished. The result lists those shards. As in any takeover, the old
 	// writer's unpublished AckLocal rows are quarantined, including those of other streams.
 	Force bool
+	// Reference is stored in the receipt, which can then be found by it. It needs Purge.
+	Reference string
 }
 
 func (o DeleteOptions) query() url.Values {
@@ -30,6 +30,9 @@ func (o DeleteOptions) query() url.Values {
 		if on { // an older server refuses a parameter that it does not know
 			q.Set(name, "true")
 		}
+	}
+	if o.Reference != "" {
+		q.Set("reference", o.Reference)
 	}
 	return q
 }
@@ -53,6 +56,8 @@ type PrefixDeleted struct {
 	Sample  []string `json:"sample"` // the first ten names
 	DryRun  bool     `json:"dry_run,omitempty"`
 	Purging bool     `json:"purging,omitempty"`
+	// Receipt is the ID of the purge's receipt. It is empty below format level 0.7.0.
+	Receipt string `json:"receipt,omitempty"`
 	// SkippedShards had no reachable writer. A dry run omits their unpublished rows, and Force has taken them over.
 	SkippedShards []segment.Shard `json:"skipped_shards,omitempty"`
 }
@@ -70,13 +75,5 @@ func (c *Client) DeletePrefix(ctx context.Context, prefix string, o DeleteOption
 // TrimBefore permanently deletes a stream's rows up to the first whose timestamp is t or later.
 // That row and all rows after it are kept, whatever their timestamps.
 func (c *Client) TrimBefore(ctx context.Context, stream string, t time.Time) (Trimmed, error) {
-	q := &call{
-		op: "trim " + strconv.Quote(stream), method: http.MethodPost, path: "/v1/streams/" + segmentOf(stream) + "/trim",
-		place: appendsOf(stream), repeat: true, header: http.Header{"Content-Type": {"application/json"}},
-	}
-	var err error
-	if q.body, err = json.Marshal(map[string]time.Time{"before": t.UTC()}); err != nil {
-		return Trimmed{}, fmt.Errorf("%s: %w", q.op, err)
-	}
-	return document[Trimmed](ctx, c, q)
+	return c.TrimBeforeWith(ctx, stream, t, TrimOptions{})
 }

@@ -59,6 +59,8 @@ type Trimmed struct {
 	LiveFrom Position `json:"live_from"`
 	// Purging confirms that a purge is scheduled.
 	Purging bool `json:"purging,omitempty"`
+	// Receipt is the ID of the purge's receipt. It is empty below format level 0.7.0.
+	Receipt string `json:"receipt,omitempty"`
 	// Unchanged means that a trim found no row to delete.
 	Unchanged bool `json:"unchanged,omitempty"`
 }
@@ -175,15 +177,7 @@ func (c *Client) streamsPage(ctx context.Context, o ListOptions, after string) (
 // once it returns, the auditor deletes their bytes after the graces. ErrBeyondTip: the position is
 // above what is absorbed.
 func (c *Client) Trim(ctx context.Context, stream, below string) (Trimmed, error) {
-	q := &call{
-		op: "trim " + strconv.Quote(stream), method: http.MethodPost, path: "/v1/streams/" + segmentOf(stream) + "/trim",
-		place: appendsOf(stream), repeat: true, header: http.Header{"Content-Type": {"application/json"}},
-	}
-	var err error
-	if q.body, err = json.Marshal(map[string]string{"below": below}); err != nil {
-		return Trimmed{}, fmt.Errorf("%s: %w", q.op, err)
-	}
-	return document[Trimmed](ctx, c, q)
+	return c.TrimWith(ctx, stream, below, TrimOptions{})
 }
 
 // Purge is Delete, and also schedules the removal of the rows from storage without waiting

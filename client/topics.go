@@ -24,6 +24,8 @@ type Topic struct {
 	ClusterDefaults map[string]string `json:"cluster_defaults,omitempty"`
 	// Import is zero unless the topic is or was imported from another cluster.
 	Import TopicImport `json:"import,omitzero"`
+	// Receipt is the ID of the receipt. Only PurgeTopic sets it.
+	Receipt string `json:"receipt,omitempty"`
 }
 
 // TopicImport is the state that strandline topics import has given a topic.
@@ -130,4 +132,11 @@ func (c *Client) AlterTopic(ctx context.Context, name string, change TopicChange
 func (c *Client) DeleteTopic(ctx context.Context, name string) error {
 	_, err := c.do(ctx, &call{op: "delete topic " + strconv.Quote(name), method: http.MethodDelete, path: topicPath(name), place: anywhere})
 	return err
+}
+
+// PurgeTopic is DeleteTopic, and also schedules the removal of the records from storage, as Purge does.
+// It works on a topic that is already deleted. The reference is stored in the receipt, and may be empty.
+func (c *Client) PurgeTopic(ctx context.Context, name, reference string) (Topic, error) {
+	q := DeleteOptions{Purge: true, Reference: reference}.query()
+	return document[Topic](ctx, c, &call{op: "purge topic " + strconv.Quote(name), method: http.MethodDelete, path: topicPath(name), query: q, place: anywhere})
 }

@@ -166,6 +166,15 @@ groups:
         annotations:
           summary: 'A bucket has versioning enabled, so deleted data stays in it.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinebucketversioned
+      - alert: StrandlineReceiptOverdue
+        expr: >-
+          strandline_receipts_overdue > 0
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'An erasure or a purge has missed its deadline, so its rows may still be stored.'
+          runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinereceiptoverdue
       - alert: StrandlineLocalDamage
         expr: >-
           strandline_wal_corrupt_frames_total > 0

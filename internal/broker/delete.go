@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -22,8 +23,10 @@ type DeleteOptions struct {
 	// IfLast deletes only if the stream's last row is at this position, or with "none", if it is
 	// empty. Otherwise the error is a *localtier.ConditionError.
 	IfLast string
-	// Purge schedules the early removal of a deleted stream's rows from the bucket.
+	// Purge schedules the early removal of the stream's deleted rows from the bucket, with a receipt.
 	Purge bool
+	// Reference is stored in that receipt.
+	Reference string
 	// Force takes over the shard of an owner that cannot be reached, instead of waiting for another
 	// writer to do so. The unpublished local rows of all its streams are then quarantined.
 	Force bool
@@ -36,6 +39,8 @@ type Deleted struct {
 	Unchanged bool
 	// Taken is the stream's shard if Force took it over.
 	Taken []segment.Shard
+	// Receipt is the ID of a purge's receipt. Below the format level of receipts, it is empty.
+	Receipt string
 }
 
 // checkTrimmer returns nil if this process can delete a stream's rows.
@@ -68,12 +73,16 @@ func (s *Session) Trim(ctx context.Context, stream string, below Position, o Del
 	if err := checkBareTrim(ctx, s.catalog, stream, below); err != nil {
 		return out, err
 	}
+	receipt, err := s.newReceiptRun(ctx, o.Purge, Purge{Kind: erasure.KindTrim, Reference: o.Reference, Stream: stream, Before: &below.Pos})
+	if err != nil {
+		return out, err
+	}
 	change := s.attempting(event{eventTrim, stream, "rows before " + below.Pos.String() + " deleted"})
 	mayHaveTrimmed := false
 	out.Taken, err = s.trim(ctx, stream, o, func(ctx context.Context, _ bool) (err error) {
 		out.Unchanged = !mayHaveTrimmed && hasNoRowBefore(ctx, s.catalog, stream, below.Pos)
 		// Even then the trim runs, because an earlier request may have failed before its journal entry.
-		err = journal.Batch(ctx, func(ctx context.Context) (err error) {
+		err = receipt.inBatch(ctx, func(ctx context.Context) (err error) {
 			out.Stream, err = s.trimmer.TrimStream(ctx, stream, below.Pos)
 			if err == nil && !out.Unchanged {
 				change.committed(ctx)
@@ -87,6 +96,7 @@ func (s *Session) Trim(ctx context.Context, stream string, below Position, o Del
 		return change.note(err)
 	})
 	change.finish(ctx)
+	out.Receipt = receipt.id
 	return out, asNoStream(stream, err)
 }
 
@@ -114,6 +124,10 @@ func (s *Session) TrimBefore(ctx context.Context, stream string, t time.Time, o 
 	if s.streams == nil {
 		return out, ErrCannotDelete
 	}
+	receipt, err := s.newReceiptRun(ctx, o.Purge, Purge{Kind: erasure.KindTrim, Reference: o.Reference, Stream: stream, Before: &segment.Pos{}})
+	if err != nil {
+		return out, err
+	}
 	change := s.attempting(event{eventTrim, stream, "rows before " + t.UTC().Format(time.RFC3339) + " deleted"})
 	mayHaveTrimmed := false
 	out.Taken, err = s.trim(ctx, stream, o, func(ctx context.Context, hasAllRows bool) (err error) {
@@ -121,7 +135,7 @@ func (s *Session) TrimBefore(ctx context.Context, stream string, t time.Time, o 
 		if hasAllRows {
 			trim = s.streams.TrimBefore
 		}
-		err = journal.Batch(ctx, func(ctx context.Context) (err error) {
+		err = receipt.inBatch(ctx, func(ctx context.Context) (err error) {
 			out.Stream, out.Unchanged, err = trim(ctx, stream, t)
 			out.Unchanged = out.Unchanged && !mayHaveTrimmed
 			if err == nil && !out.Unchanged {
@@ -136,6 +150,7 @@ func (s *Session) TrimBefore(ctx context.Context, stream string, t time.Time, o 
 		return change.note(err)
 	})
 	change.finish(ctx)
+	out.Receipt = receipt.id
 	return out, s.mentionStranded(ctx, stream, asNoStream(stream, err))
 }
 
@@ -148,12 +163,18 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 	if err := s.checkCurrent(ctx, stream); err != nil {
 		return out, err
 	}
-	d := &streamDeletion{session: s, name: stream, opts: o, change: s.attempting(event{eventDelete, stream, deletedVerb(o.Purge)})}
+	receipt, err := s.newReceiptRun(ctx, o.Purge, Purge{Kind: erasure.KindPurge, Reference: o.Reference, Stream: stream})
+	if err != nil {
+		return out, err
+	}
+	d := &streamDeletion{session: s, name: stream, opts: o, receipt: receipt, change: s.attempting(event{eventDelete, stream, deletedVerb(o.Purge)})}
 	out.Taken, err = s.WithAllRows(ctx, stream, o, d.deletePublished)
 	out.Stream = d.result
 	if o.Force && errors.Is(err, catalog.ErrNotFound) && s.deleteRecorded(ctx, stream) {
 		out.Stream, err = catalog.Stream{Name: stream, Deleted: true}, d.change.note(nil)
+		err = cmp.Or(err, receipt.around(ctx, func(context.Context) error { return nil }))
 	}
+	out.Receipt = receipt.id
 	d.change.finish(ctx)
 	if o.IfLast == "" && !o.Force { // a condition cannot be forced
 		err = offerForce(err)
@@ -167,13 +188,14 @@ type streamDeletion struct {
 	name    string
 	opts    DeleteOptions
 
-	result catalog.Stream
-	change *attemptedChange
+	result  catalog.Stream
+	change  *attemptedChange
+	receipt *receiptRun
 }
 
 func (d *streamDeletion) deletePublished(ctx context.Context) error {
 	trimmer := d.session.trimmer
-	err := journal.Batch(ctx, func(ctx context.Context) (err error) {
+	err := d.receipt.inBatch(ctx, func(ctx context.Context) (err error) {
 		d.result, err = trimmer.DeleteStream(ctx, d.name)
 		onlyUnpublished := d.opts.Force && errors.Is(err, catalog.ErrNotFound) && d.session.deleteRecorded(ctx, d.name)
 		if err == nil || onlyUnpublished {

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
 )
@@ -24,6 +25,8 @@ type PrefixDelete struct {
 	DryRun, Purge, Force bool
 	// OwnedOnly limits it to this process's shards. Another writer sets it.
 	OwnedOnly bool
+	// Reference is stored in the receipt of a purge.
+	Reference string
 }
 
 // PrefixDeleted is the result of DeletePrefix.
@@ -33,6 +36,8 @@ type PrefixDeleted struct {
 	Skipped []segment.Shard
 	// Owned are the chains that an OwnedOnly request covered.
 	Owned []segment.Chain
+	// Receipt is as in Deleted. An OwnedOnly request has none, because the writer that sent it does.
+	Receipt string
 }
 
 // DeletePrefix is Delete for many streams. Each owner deletes those of its own shards. It is not
@@ -50,6 +55,27 @@ func (s *Session) DeletePrefix(ctx context.Context, q PrefixDelete) (PrefixDelet
 	if err := streamops.CheckPrefixesUnprotected(ctx, s.State(), prefixes); err != nil {
 		return out, err
 	}
+	receipt, err := s.newReceiptRun(ctx, q.Purge, Purge{Kind: erasure.KindPurge, Reference: q.Reference, Prefixes: prefixes})
+	if err != nil {
+		return out, err
+	}
+	if !receipt.wanted || q.DryRun || q.OwnedOnly || s.trimmer == nil {
+		return s.deletePrefixes(ctx, q, prefixes)
+	}
+	if err := s.ReferToWriter(ctx); err != nil {
+		return out, err
+	}
+	err = receipt.around(ctx, func(ctx context.Context) (err error) {
+		out, err = s.deletePrefixes(ctx, q, prefixes)
+		return err
+	})
+	out.Receipt = receipt.id
+	return out, err
+}
+
+// deletePrefixes deletes the parts of the requested prefix that the caller may delete.
+func (s *Session) deletePrefixes(ctx context.Context, q PrefixDelete, prefixes []string) (_ PrefixDeleted, err error) {
+	out := PrefixDeleted{Deletion: streamops.Deletion{Sample: []string{}}}
 	requested := q.Prefix
 	var unmatched []string // prefixes that no stream has
 	for i := 0; i < len(prefixes) && err == nil; i++ {

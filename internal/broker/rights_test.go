@@ -85,6 +85,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"Usage":             {TakesPrefix, access.View, func(s *Session) error { return sitetest.ErrOf(s.Usage(ctx, health.UsageQuery{})) }},
 		"Rules":             {TakesPrefix, access.View, func(s *Session) error { return sitetest.ErrOf(s.Rules(ctx)) }},
 		"DeletePrefix":      {TakesPrefix, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.DeletePrefix(ctx, PrefixDelete{Prefix: other})) }},
+		"Receipts":          {TakesPrefix, "view read admin", func(s *Session) error { return sitetest.ErrOf(s.Receipts(ctx, ReceiptQuery{})) }},
 		"Flush":             {TakesPrefix, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.Flush(ctx, FlushScope{})) }},
 		"ReadPrefix":        {TakesPrefix, access.View, func(s *Session) error { return firstErr(s.ReadPrefix(ctx, PrefixRead{})) }},
 		"ResumePrefix":      {TakesPrefix, access.View, func(s *Session) error { return firstErr(s.ResumePrefix(ctx, nil, segment.Chain{}, 1, 1)) }},
@@ -122,6 +123,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 	// These are checks, or route a request that an operation then checks.
 	helpers := []string{
 		"AwaitFinal", "CheckChange", "CheckStream", "RecordChange", "RecordEvents", "Recording", "RefuseLimited", "Renew", "WithAllRows", "WithAllRowsOf", // for topics and groups
+		"NewReceipt", "ReferToWriter", "WithReceipt", // for purges
 		"Authorize", "AuthorizeCursor", "AuthorizePrefixCursor", "AuthorizeStream", "Rights", "Account", "AdmitRead", "AdmitProduce",
 		"Allow", "AllowIdempotence", "AllowUsers", "Grant", "IsPrincipal", "RequireACL", "RulesChanged",
 		"CheckChainLosses", "Deliver", "DeliverToWriter", "Forwards", "Incomplete", "NoteUnreachable", "Origin", "Outdated", "Owner", "ShardOrigin", "StoppedAtTransaction",

@@ -180,6 +180,9 @@ func TestEveryRouteIsGuarded(t *testing.T) {
 			status, code := answered(t, http.DefaultClient, route.Method, url, k.tokens[name])
 			needsAllScopes := route.Pattern == "/v1/users"
 			allowed := scope == route.Scope && !needsAllScopes
+			if strings.HasPrefix(route.Pattern, "/v1/receipts") {
+				allowed = scope == httpapi.ScopeRead || scope == httpapi.ScopeAdmin
+			}
 			if denied := code == "forbidden" || code == "unauthenticated"; denied == allowed && code != "no-such-route" {
 				t.Errorf("%s with %s: %d %s", route, scope, status, code)
 			}

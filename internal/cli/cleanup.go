@@ -37,10 +37,10 @@ func (a *deleteCommands) rmPrefix(ctx context.Context, tg target, f bulkDelete) 
 		err = a.runDeletion(ctx, tg, mode, deletion{
 			dryRun: f.DryRun, prefix: f.prefix,
 			here: func(s *broker.Session, _ []catalog.Topology) error {
-				done, err := s.DeletePrefix(ctx, broker.PrefixDelete{Prefix: f.prefix, DryRun: o.DryRun, Purge: o.Purge, Force: f.Force || f.DryRun})
+				done, err := s.DeletePrefix(ctx, broker.PrefixDelete{Prefix: f.prefix, DryRun: o.DryRun, Purge: o.Purge, Reference: o.Reference, Force: f.Force || f.DryRun})
 				got = client.PrefixDeleted{
 					Prefix: f.prefix, Streams: done.Streams, Sample: done.Sample,
-					DryRun: o.DryRun, Purging: o.Purge && !o.DryRun, SkippedShards: done.Skipped,
+					DryRun: o.DryRun, Purging: o.Purge && !o.DryRun, Receipt: done.Receipt, SkippedShards: done.Skipped,
 				}
 				return err
 			},
@@ -52,7 +52,7 @@ func (a *deleteCommands) rmPrefix(ctx context.Context, tg target, f bulkDelete) 
 		return got, err
 	}
 	if f.DryRun || !f.yes {
-		found, err := run(client.DeleteOptions{DryRun: true, Purge: f.Purge})
+		found, err := run(client.DeleteOptions{DryRun: true, Purge: f.Purge, Reference: f.Reference})
 		if err != nil {
 			return err
 		}
@@ -83,6 +83,9 @@ func (a *deleteCommands) rmPrefix(ctx context.Context, tg target, f bulkDelete) 
 	text := fmt.Sprintf("Deleted %s with prefix %q.", countOf(done.Streams, "stream"), f.prefix)
 	if done.Purging && done.Streams > 0 {
 		text += " The purge is scheduled; see strandline status."
+	}
+	if done.Purging {
+		text += purgeNotice(done.Receipt)
 	}
 	return printResult(a.app, done, text)
 }
@@ -119,13 +122,14 @@ func (a *app) confirmed(ctx context.Context, question string) bool {
 	}
 }
 
-func (a *deleteCommands) trimBefore(ctx context.Context, tg target, stream, text string, yes bool) error {
+func (a *deleteCommands) trimBefore(ctx context.Context, tg target, stream string, c consent, o client.TrimOptions) error {
+	text, yes := c.age, c.yes
 	before, err := a.moment("--before", text)
 	if err = firstOf(err, segment.CheckStream(stream)); err != nil {
 		return err
 	}
 	if age, err := timetext.ParseDuration(strings.TrimPrefix(text, "-")); err == nil {
-		if err := a.confirmTrim(ctx, tg, consent{yes, text}, stream, age); err != nil {
+		if err := a.confirmTrim(ctx, tg, c, stream, age); err != nil {
 			return err
 		}
 	} else if err := a.confirmTrimAtDate(ctx, tg, yes, stream, before); err != nil {
@@ -134,21 +138,18 @@ func (a *deleteCommands) trimBefore(ctx context.Context, tg target, stream, text
 	var got client.Trimmed
 	err = a.runDeletion(ctx, tg, node.ModeWrite, deletion{
 		here: func(s *broker.Session, _ []catalog.Topology) error {
-			done, err := s.TrimBefore(ctx, stream, before, broker.DeleteOptions{})
-			got = client.Trimmed{Stream: stream, LiveFrom: client.Position(done.LiveFrom), Unchanged: done.Unchanged}
+			done, err := s.TrimBefore(ctx, stream, before, broker.DeleteOptions{Purge: o.Purge, Reference: o.Reference})
+			got = client.Trimmed{Stream: stream, LiveFrom: client.Position(done.LiveFrom), Unchanged: done.Unchanged, Purging: o.Purge, Receipt: done.Receipt}
 			return err
 		},
 		atServer: func(c *client.Client) (err error) {
-			got, err = c.TrimBefore(ctx, stream, before)
+			got, err = c.TrimBeforeWith(ctx, stream, before, o)
 			return err
 		},
 	})
 	if err != nil {
 		return explainMissing(stream, err)
 	}
-	if got.Unchanged {
-		return printResult(a.app, got, fmt.Sprintf("%s: nothing was deleted; the stream does not start with a row older than %s",
-			printable.Name(stream), before.UTC().Format(time.RFC3339)))
-	}
-	return a.printTrimmed(got, "trimmed")
+	return a.printTrimmed(got, fmt.Sprintf("%s: nothing was deleted; the stream does not start with a row older than %s",
+		printable.Name(stream), before.UTC().Format(time.RFC3339)))
 }

@@ -31,4 +31,7 @@ func (a *diagnoseCommands) printDeletions(st *health.Status) {
 	if n := st.Markers[string(catalog.DutyPurge)].Standing; n > 0 {
 		fmt.Fprintf(a.out, "Purge in progress for %s.\n", countOf(n, "stream"))
 	}
+	if n := st.Receipts.Pending; n > 0 {
+		fmt.Fprintf(a.out, "%s pending; see strandline receipts ls.\n", countOf(n, "receipt"))
+	}
 }

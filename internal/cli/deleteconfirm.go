@@ -56,7 +56,7 @@ func (a *deleteCommands) showPrefixSize(ctx context.Context, tg target, prefix s
 }
 
 // confirmTopicDelete also asks about an empty topic, which still has configs and committed offsets.
-func (a *kafkaCommands) confirmTopicDelete(ctx context.Context, tg target, name string, yes bool) error {
+func (a *kafkaCommands) confirmTopicDelete(ctx context.Context, tg target, name string, yes, purge bool) error {
 	if yes || !a.interactive() {
 		return nil
 	}
@@ -65,6 +65,9 @@ func (a *kafkaCommands) confirmTopicDelete(ctx context.Context, tg target, name 
 		contents, err = topicContents(ctx, c, name)
 		return err
 	})
+	if purge && problemCode(err) == "no-such-topic" {
+		return a.askToDelete(ctx, fmt.Sprintf("Topic %q does not exist.\nThis purges from storage any records that its deletion has left.\n", name))
+	}
 	if err != nil {
 		return err
 	}

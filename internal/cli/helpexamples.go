@@ -82,9 +82,12 @@ func examples() map[string][]string {
 			"strandline erase --topic clicks --key 42",
 			"strandline erase --prefix events/ --where-file customer.id=ids.txt --yes",
 		},
+		"receipts":      {"strandline receipts ls", "strandline receipts show T-81"},
+		"receipts ls":   {"strandline receipts ls", "strandline receipts ls --state pending"},
+		"receipts show": {"strandline receipts show T-81", "strandline receipts show 20270104T052130Z-9f3c01d2 --json"},
 		"rm": {
 			"strandline rm orders",
-			"strandline rm orders --purge",
+			"strandline rm orders --purge --reference T-81",
 			"strandline rm --prefix test/",
 		},
 		"topics":          {"strandline topics create orders --partitions 8", "strandline topics list"},

@@ -103,7 +103,7 @@ func (a *app) root() *cobra.Command {
 	configure, diagnose, recovery, bench := &configureCommands{a}, &diagnoseCommands{a}, &recoverCommands{a}, &benchCommands{a}
 	addGroup(root, "Run servers", servers.upCommand(), servers.writerCommand(), servers.auditorCommand(), servers.readerCommand(), servers.cacheCommand())
 	addGroup(root, "Write and read", rows.appendCommand(), rows.catCommand(), rows.tailCommand(), rows.scanCommand(), rows.exportCommand(), rows.streamsCommand(), kafka.topicsCommand(), kafka.groupsCommand(), kafka.transactionsCommand(), rows.consumeCommand(), rows.cursorsCommand(), rows.consumersCommand())
-	addGroup(root, "Delete data", deletes.retentionCommand(), deletes.trimCommand(), deletes.rmCommand(), deletes.eraseCommand())
+	addGroup(root, "Delete data", deletes.retentionCommand(), deletes.trimCommand(), deletes.rmCommand(), deletes.eraseCommand(), deletes.receiptsCommand())
 	addGroup(root, "Configure", configure.topologyCommand(), configure.mirrorCommand(), configure.minAckCommand(), configure.catalogFailoverCommand(), configure.upgradeCommand(), configure.graceCommand(), configure.migrateBucketCommand(), configure.configCommand(), configure.tokenCommand(), configure.completionCommand())
 	addGroup(root, "Monitor and diagnose", diagnose.statusCommand(), diagnose.duCommand(), diagnose.eventsCommand(), diagnose.readyCommand(), diagnose.doctorCommand(), diagnose.fsckCommand(), diagnose.explainCommand(), diagnose.inspectCommand())
 	addGroup(root, "Recover", recovery.backupCommand(), recovery.rebuildCommand(), recovery.quarantineCommand(), recovery.salvageCommand(), recovery.acceptLossCommand())

@@ -84,6 +84,7 @@ const askServer = "use these comma-separated server URLs instead of the catalog 
 func (a *deleteCommands) trimCommand() *cobra.Command {
 	var before string
 	var yes *bool
+	var o client.TrimOptions
 	var b backendFlags
 	var at clientFlags
 	cmd := &cobra.Command{
@@ -95,57 +96,73 @@ func (a *deleteCommands) trimCommand() *cobra.Command {
 			"--before uses row timestamps, like cat --since. It keeps the first row at or after TIME and every row that follows it.",
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			o.Purge = o.Purge && a.typed(cmd, "purge") // a setting for rm must not change what trim does
+			if err := a.checkReference(cmd, o.Purge, &o.Reference); err != nil {
+				return err
+			}
 			switch byTime := a.typed(cmd, "before") && before != ""; {
 			case byTime == (len(args) == 2):
 				return usage("give either POS or --before; usage: %s", cmd.UseLine())
 			case byTime:
-				return a.trimBefore(cmd.Context(), target{backend: &b, at: &at}, args[0], before, *yes)
+				return a.trimBefore(cmd.Context(), target{backend: &b, at: &at}, args[0], consent{*yes, before}, o)
 			}
 			if at.server != "" {
-				return a.trimAt(cmd.Context(), &at, args[0], args[1])
+				return a.trimAt(cmd.Context(), &at, args[0], args[1], o)
 			}
-			return a.trim(cmd.Context(), target{backend: &b, at: &at}, args[0], args[1])
+			return a.trim(cmd.Context(), target{backend: &b, at: &at}, args[0], args[1], o)
 		},
 	}
 	b.register(cmd.Flags())
 	at.register(cmd.Flags(), "", askServer)
 	yes = cmd.Flags().Bool("yes", false, "with --before, do not ask on a terminal; a trim at POS never asks")
 	cmd.Flags().StringVar(&before, "before", "", "delete rows older than this: a duration such as 30d, a date, or a time")
+	cmd.Flags().BoolVar(&o.Purge, "purge", false, "remove the stream's trimmed rows from storage in about 30 minutes (three read graces), with a receipt; needs a running auditor")
+	referenceFlag(cmd.Flags(), &o.Reference)
 	return cmd
 }
 
 // trim goes to the catalog itself.
-func (a *deleteCommands) trim(ctx context.Context, tg target, stream, below string) error {
-	unchanged := false
+func (a *deleteCommands) trim(ctx context.Context, tg target, stream, below string, o client.TrimOptions) error {
+	unchanged, receipt := false, ""
 	s, err := a.deleteStreamDirectly(ctx, tg, stream, deletion{
 		here: func(session *broker.Session, tops []catalog.Topology) error {
 			pos, err := position(tops, session.Epoch(), "POS", below)
 			if err != nil {
 				return err
 			}
-			done, err := session.Trim(ctx, stream, pos, broker.DeleteOptions{})
+			done, err := session.Trim(ctx, stream, pos, broker.DeleteOptions{Purge: o.Purge, Reference: o.Reference})
 			if err != nil {
 				return fmt.Errorf("trim %s: %w", printable.Name(stream), err)
 			}
-			unchanged = done.Unchanged
+			unchanged, receipt = done.Unchanged, done.Receipt
 			return nil
 		},
 		atServer: func(c *client.Client) error {
-			done, err := c.Trim(ctx, stream, below)
-			unchanged = done.Unchanged
+			done, err := c.TrimWith(ctx, stream, below, o)
+			unchanged, receipt = done.Unchanged, done.Receipt
 			return err
 		},
 	})
 	if err != nil {
 		return err
 	}
+	text := trimmedText(stream, s.LiveFrom)
 	if unchanged {
-		return printResult(a.app, struct {
-			streamLine
-			Unchanged bool `json:"unchanged"`
-		}{lineOfStream(&s), true}, emptyTrimText(stream, below))
+		text = emptyTrimText(stream, below)
 	}
-	return a.printStream(&s, "trimmed")
+	return printResult(a.app, deletedLine{lineOfStream(&s), unchanged, o.Purge, receipt}, text+receiptNotice(receipt))
+}
+
+// deletedLine is the result of trim or rm without --server.
+type deletedLine struct {
+	streamLine
+	Unchanged bool   `json:"unchanged,omitempty"`
+	Purging   bool   `json:"purging,omitempty"`
+	Receipt   string `json:"receipt,omitempty"`
+}
+
+func trimmedText(stream string, liveFrom segment.Pos) string {
+	return fmt.Sprintf("%s: trimmed, live from %s", printable.Name(stream), liveFrom)
 }
 
 func emptyTrimText(stream, pos string) string {
@@ -153,7 +170,7 @@ func emptyTrimText(stream, pos string) string {
 }
 
 // trimAt asks a server.
-func (a *deleteCommands) trimAt(ctx context.Context, at *clientFlags, stream, pos string) error {
+func (a *deleteCommands) trimAt(ctx context.Context, at *clientFlags, stream, pos string, o client.TrimOptions) error {
 	if err := checkPosition("POS", pos); err != nil {
 		return err
 	}
@@ -161,30 +178,19 @@ func (a *deleteCommands) trimAt(ctx context.Context, at *clientFlags, stream, po
 	if err != nil {
 		return err
 	}
-	got, err := c.Trim(ctx, stream, pos)
+	got, err := c.TrimWith(ctx, stream, pos, o)
 	if err != nil {
 		return a.explainNoStream(stream, asked(err))
 	}
+	return a.printTrimmed(got, emptyTrimText(stream, pos))
+}
+
+func (a *deleteCommands) printTrimmed(got client.Trimmed, ifUnchanged string) error {
+	text := trimmedText(got.Stream, segment.Pos(got.LiveFrom))
 	if got.Unchanged {
-		return printResult(a.app, got, emptyTrimText(stream, pos))
+		text = ifUnchanged
 	}
-	return a.printTrimmed(got, "trimmed")
-}
-
-func (a *deleteCommands) printTrimmed(got client.Trimmed, done string) error {
-	if a.json {
-		return a.printJSON(got)
-	}
-	return a.printDeletion(got.Stream, done, segment.Pos(got.LiveFrom))
-}
-
-// printDeletion reports the result of trim or rm.
-func (a *deleteCommands) printDeletion(stream, done string, liveFrom segment.Pos) error {
-	if done == "trimmed" {
-		done += ", live from " + liveFrom.String()
-	}
-	_, err := fmt.Fprintf(a.out, "%s: %s\n", printable.Name(stream), done)
-	return err
+	return printResult(a.app, got, text+receiptNotice(got.Receipt))
 }
 
 func (a *deleteCommands) rmCommand() *cobra.Command {
@@ -204,6 +210,9 @@ func (a *deleteCommands) rmCommand() *cobra.Command {
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			bulk.Force = bulk.Force && a.typed(cmd, "force")
+			if err := a.checkReference(cmd, bulk.Purge, &bulk.Reference); err != nil {
+				return err
+			}
 			if bulk.Force && !bulk.DryRun {
 				fmt.Fprintln(a.err, forceWarning)
 			}
@@ -226,7 +235,8 @@ func (a *deleteCommands) rmCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&bulk.yes, "yes", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&bulk.DryRun, "dry-run", false, "with --prefix, count the streams and delete nothing")
 	cmd.Flags().BoolVar(&bulk.Force, "force", false, "take over the shard of a writer that cannot be reached; its unpublished local rows of all streams are quarantined")
-	cmd.Flags().BoolVar(&bulk.Purge, "purge", false, "remove the rows from storage in about 30 minutes (three read graces) instead of after --gc-max-age; needs a running auditor, and also works on a deleted stream")
+	cmd.Flags().BoolVar(&bulk.Purge, "purge", false, "remove the rows from storage in about 30 minutes (three read graces) instead of after --gc-max-age, with a receipt; needs a running auditor, and also works on a deleted stream")
+	referenceFlag(cmd.Flags(), &bulk.Reference)
 	b.register(cmd.Flags())
 	at.register(cmd.Flags(), "", askServer)
 	return cmd
@@ -238,7 +248,8 @@ func (a *deleteCommands) rm(ctx context.Context, tg target, stream string, o cli
 	defer func() { a.reportTaken(taken) }()
 	d := deletion{
 		here: func(s *broker.Session, _ []catalog.Topology) error {
-			done, err := s.Delete(ctx, stream, broker.DeleteOptions{Purge: o.Purge, Force: o.Force})
+			done, err := s.Delete(ctx, stream, broker.DeleteOptions{Purge: o.Purge, Reference: o.Reference, Force: o.Force})
+			got.Receipt = done.Receipt
 			if taken = done.Taken; err != nil {
 				return fmt.Errorf("rm %s: %w", printable.Name(stream), err)
 			}
@@ -255,34 +266,22 @@ func (a *deleteCommands) rm(ctx context.Context, tg target, stream string, o cli
 	} else {
 		s, err = a.deleteStreamDirectly(ctx, tg, stream, d)
 	}
+	if err != nil {
+		return err
+	}
+	text := printable.Name(stream) + ": deleted"
 	switch {
-	case err != nil:
-		return err
-	case o.Force && s.LiveFrom == segment.Pos{} && got.LiveFrom == client.Position{} && !a.json:
-		_, err = fmt.Fprintf(a.out, "Stream %q has no uploaded rows to delete. The delete is recorded for any others.\n", stream)
-		return err
-	case o.Purge && !a.json:
-		return a.printPurging(stream)
-	case tg.at.server != "":
-		return a.printTrimmed(got, "deleted")
+	case o.Force && s.LiveFrom == segment.Pos{} && got.LiveFrom == client.Position{}:
+		text = fmt.Sprintf("Stream %q has no uploaded rows to delete. The delete is recorded for any others.", stream)
 	case o.Purge:
-		return a.printJSON(struct {
-			streamLine
-			Purging bool `json:"purging"`
-		}{lineOfStream(&s), true})
+		text = fmt.Sprintf("Deleted stream %q and scheduled its purge. A running auditor removes the rows in about three read graces\n"+
+			"(30 minutes by default); see strandline status. A stopped writer removes its local copies when it next runs.", stream)
 	}
-	return a.printStream(&s, "deleted")
-}
-
-func (a *deleteCommands) printPurging(stream string) error {
-	_, err := fmt.Fprintf(a.out, "Deleted stream %q and scheduled its purge. A running auditor removes the rows in about three read graces\n"+
-		"(30 minutes by default); see strandline status. A stopped writer removes its local copies when it next runs.\n", stream)
-	return err
-}
-
-func (a *deleteCommands) printStream(s *catalog.Stream, done string) error {
-	if a.json {
-		return a.printJSON(lineOfStream(s))
+	if o.Purge {
+		text += purgeNotice(got.Receipt)
 	}
-	return a.printDeletion(s.Name, done, s.LiveFrom)
+	if tg.at.server != "" {
+		return printResult(a.app, got, text)
+	}
+	return printResult(a.app, deletedLine{streamLine: lineOfStream(&s), Purging: o.Purge, Receipt: got.Receipt}, text)
 }

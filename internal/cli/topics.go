@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"math"
@@ -12,8 +13,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/cli/direct"
 	"github.com/strandline/strandline/internal/kafka/stored/importwire"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
@@ -298,9 +301,19 @@ func (a *kafkaCommands) topicsDelete() *cobra.Command {
 	}
 	tg := newTarget(cmd.Flags())
 	yes := yesFlag(cmd.Flags())
+	purgeFlag := cmd.Flags().Bool("purge", false, "remove the records from storage in about 30 minutes (three read graces), with a receipt; needs a running auditor, and also works on a deleted topic")
+	var reference string
+	referenceFlag(cmd.Flags(), &reference)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := a.confirmTopicDelete(cmd.Context(), tg, args[0], *yes); err != nil {
+		purge := *purgeFlag && a.typed(cmd, "purge") // a setting for rm must not change what this does
+		if err := a.checkReference(cmd, purge, &reference); err != nil {
 			return err
+		}
+		if err := a.confirmTopicDelete(cmd.Context(), tg, args[0], *yes, purge); err != nil {
+			return err
+		}
+		if purge {
+			return a.purgeTopic(cmd.Context(), tg, args[0], reference)
 		}
 		return a.withTarget(cmd.Context(), tg, node.ModeWrite, func(c *client.Client) error {
 			if err := c.DeleteTopic(cmd.Context(), args[0]); err != nil {
@@ -310,4 +323,24 @@ func (a *kafkaCommands) topicsDelete() *cobra.Command {
 		})
 	}
 	return cmd
+}
+
+// purgeTopic prefers a running writer, which can count the records that are not uploaded yet.
+func (a *kafkaCommands) purgeTopic(ctx context.Context, tg target, name, reference string) error {
+	purge := request(func(c *client.Client) error {
+		done, err := c.PurgeTopic(ctx, name, reference)
+		if err != nil {
+			return err
+		}
+		return printResult(a.app, done, fmt.Sprintf("Deleted topic %s and scheduled its purge.", name)+receiptNotice(done.Receipt))
+	})
+	return a.withRoute(ctx, tg, node.ModeWrite, purge, func(via *route) error {
+		here := func(s *broker.Session, _ []catalog.Topology) error {
+			if err := s.ReferToWriter(ctx); err != nil {
+				return err
+			}
+			return purge.on(via.Local())
+		}
+		return deletion{here: here, atServer: purge}.run(ctx, via)
+	})
 }

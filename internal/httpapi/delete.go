@@ -21,6 +21,7 @@ type Trimmed struct {
 	LiveFrom Position `json:"live_from"`
 	Deleted  bool     `json:"deleted,omitempty"`
 	Purging  bool     `json:"purging,omitempty"`
+	Receipt  string   `json:"receipt,omitempty"`
 	// Unchanged means that a trim found no row to delete.
 	Unchanged bool `json:"unchanged,omitempty"`
 	// SkippedShards is the stream's shard if force=true took it over.
@@ -28,7 +29,7 @@ type Trimmed struct {
 }
 
 func trimmedOf(d *broker.Deleted) Trimmed {
-	return Trimmed{Stream: d.Name, LiveFrom: Position(d.LiveFrom), Unchanged: d.Unchanged, SkippedShards: d.Taken}
+	return Trimmed{Stream: d.Name, LiveFrom: Position(d.LiveFrom), Unchanged: d.Unchanged, SkippedShards: d.Taken, Purging: d.Receipt != "", Receipt: d.Receipt}
 }
 
 func deleteOptionsOf(r *http.Request) (o broker.DeleteOptions, err error) {
@@ -36,6 +37,7 @@ func deleteOptionsOf(r *http.Request) (o broker.DeleteOptions, err error) {
 	if o.IfLast, err = conditionOf(r, q); err != nil {
 		return o, err
 	}
+	o.Reference = q.Get("reference")
 	return o, boolParams(q, map[string]*bool{"purge": &o.Purge, "force": &o.Force})
 }
 
@@ -87,8 +89,9 @@ func (s *server) remove(w http.ResponseWriter, r *http.Request) (Trimmed, error)
 type prefixDeleted struct {
 	Prefix string `json:"prefix"`
 	streamops.Deletion
-	DryRun  bool `json:"dry_run,omitempty"`
-	Purging bool `json:"purging,omitempty"`
+	DryRun  bool   `json:"dry_run,omitempty"`
+	Purging bool   `json:"purging,omitempty"`
+	Receipt string `json:"receipt,omitempty"`
 	// SkippedShards had no reachable writer. A dry run omits their unpublished rows, and force=true has taken them over.
 	SkippedShards []segment.Shard `json:"skipped_shards,omitempty"`
 	// Epoch and Shards tell a forwarding writer what owned=true covered.
@@ -97,12 +100,12 @@ type prefixDeleted struct {
 }
 
 func (s *server) removePrefix(w http.ResponseWriter, r *http.Request) (prefixDeleted, error) {
-	q := broker.PrefixDelete{Prefix: r.URL.Query().Get("prefix")}
+	q := broker.PrefixDelete{Prefix: r.URL.Query().Get("prefix"), Reference: r.URL.Query().Get("reference")}
 	if err := boolParams(r.URL.Query(), map[string]*bool{"dry_run": &q.DryRun, "purge": &q.Purge, "force": &q.Force, "owned": &q.OwnedOnly}); err != nil {
 		return prefixDeleted{}, err
 	}
 	done, err := s.session(w, r).DeletePrefix(r.Context(), q)
-	out := prefixDeleted{Prefix: q.Prefix, Deletion: done.Deletion, DryRun: q.DryRun, Purging: q.Purge && !q.DryRun, SkippedShards: done.Skipped}
+	out := prefixDeleted{Prefix: q.Prefix, Deletion: done.Deletion, DryRun: q.DryRun, Purging: q.Purge && !q.DryRun, Receipt: done.Receipt, SkippedShards: done.Skipped}
 	for _, c := range done.Owned {
 		if q.OwnedOnly {
 			out.Epoch, out.Shards = c.Epoch, append(out.Shards, c.Shard)

@@ -266,6 +266,11 @@ paths:
         - $ref: "#/components/parameters/deleteIfLast"
         - $ref: "#/components/parameters/deleteIfMatch"
         - $ref: "#/components/parameters/force"
+        - name: purge
+          in: query
+          description: Remove the stream's trimmed rows from storage in about three read graces, with a receipt. Its cursors stay.
+          schema: {type: boolean, default: false}
+        - $ref: "#/components/parameters/reference"
       requestBody:
         required: true
         content:
@@ -292,6 +297,7 @@ paths:
           in: query
           description: Remove the rows from storage in about three read graces (30 minutes by default) instead of after --gc-max-age. Also works on a stream that is already deleted.
           schema: {type: boolean, default: false}
+        - $ref: "#/components/parameters/reference"
       summary: Permanently delete all of a stream's rows; positions are not reused
       responses:
         "200":
@@ -368,6 +374,7 @@ paths:
           in: query
           description: Also purge each stream, including those that are already deleted.
           schema: {type: boolean, default: false}
+        - $ref: "#/components/parameters/reference"
       responses:
         "200":
           description: The number of streams.
@@ -477,6 +484,12 @@ paths:
       x-kind: named
       summary: Permanently delete a topic, its records and its committed offsets
       description: If an owner does not confirm within 8 s, the code is topic-deleting, and the writers finish the deletion later.
+      parameters:
+        - name: purge
+          in: query
+          description: Remove the records from storage in about three read graces, with a receipt. Also works on a topic that is already deleted.
+          schema: {type: boolean, default: false}
+        - $ref: "#/components/parameters/reference"
       responses:
         "200":
           description: The topic's name.
@@ -522,6 +535,41 @@ paths:
           headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
           content:
             application/json: {schema: {type: array, items: {$ref: "#/components/schemas/PurgeRecord"}}}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/receipts:
+    get:
+      operationId: listReceipts
+      x-scope: "*"
+      x-kind: filtered
+      summary: List the receipts of erasures and purges, newest first
+      description: Needs the scope view, read or admin. A limited token sees only the receipts of its own requests.
+      parameters:
+        - {name: state, in: query, description: Either pending or complete., schema: {type: string}}
+        - {name: reference, in: query, schema: {type: string}}
+        - {name: after, in: query, description: The previous page's next., schema: {type: string}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+      responses:
+        "200":
+          description: A page of receipts.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/ReceiptPage"}}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/receipts/{id}:
+    parameters:
+      - {name: id, in: path, required: true, schema: {type: string, minLength: 1}}
+    get:
+      operationId: getReceipt
+      x-scope: "*"
+      x-kind: named
+      summary: Get a receipt by its ID
+      description: Needs the same rights as the listing.
+      responses:
+        "200":
+          description: The receipt.
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Receipt"}}
         default: {$ref: "#/components/responses/problem"}
   /v1/retention:
     get:
@@ -1378,7 +1426,7 @@ components:
       type: http
       scheme: bearer
       description: >-
-        The scopes are append, view, read and admin, and read includes view. Each operation gives its scope in x-scope.
+        The scopes are append, view, read and admin, and read includes view. Each operation gives its scope in x-scope, or * if its description names several.
         Its x-kind says how it treats a token that is limited to some streams or cursors: named checks each name,
         filtered lists and changes only what lies within the token's prefixes, and global returns 403.
     basic:
@@ -1399,6 +1447,11 @@ components:
       description: The client's request ID if it is 1 to 128 letters, digits, dots, underscores or hyphens; otherwise a generated ID.
       schema: {type: string, pattern: "^[A-Za-z0-9._-]{1,128}$"}
   parameters:
+    reference:
+      name: reference
+      in: query
+      description: Stored in the receipt of a purge, such as a ticket number. Up to 200 bytes.
+      schema: {type: string}
     confirm:
       name: confirm
       in: query
@@ -1765,6 +1818,7 @@ components:
         partitions: {type: integer}
         configs: {type: object, additionalProperties: {type: string}}
         deleting: {type: boolean}
+        receipt: {$ref: "#/components/schemas/ReceiptID"}
         import:
           description: Present if the topic is or was imported. While it is copying, appends are refused.
           type: object
@@ -2059,6 +2113,7 @@ components:
         shards: {type: array, items: {type: integer}, description: The shards that a request with owned covered.}
         dry_run: {type: boolean}
         purging: {type: boolean}
+        receipt: {$ref: "#/components/schemas/ReceiptID"}
     Trim:
       type: object
       oneOf: [{required: [below]}, {required: [before]}]
@@ -2070,6 +2125,41 @@ components:
         before:
           description: A time, or a duration ago such as 7d. Deletes the rows up to the first whose ts is this time or later. A time without a zone is UTC.
           type: string
+    ReceiptID: {type: string, description: "The ID of a receipt. Below format level 0.7.0, a purge has none."}
+    ReceiptPage:
+      type: object
+      required: [receipts]
+      additionalProperties: false
+      properties:
+        receipts: {type: array, items: {$ref: "#/components/schemas/Receipt"}}
+        next: {type: string, description: Missing on the last page.}
+    Receipt:
+      type: object
+      required: [id, kind, requested_by, requested_at, rows, streams, deadline, state, overdue, not_covered]
+      additionalProperties: false
+      properties:
+        id: {$ref: "#/components/schemas/ReceiptID"}
+        reference: {type: string}
+        kind: {type: string, enum: [erase, purge, trim, topic-delete]}
+        requested_by: {type: string}
+        requested_at: {type: string, format: date-time}
+        rows: {type: integer, minimum: 0}
+        rows_estimated: {type: boolean}
+        superseded: {type: integer, description: Older values of compacted keys that were erased too.}
+        unchecked: {type: integer, description: Rows that an erasure could not read or parse. The receipt does not cover them.}
+        streams: {type: integer}
+        deadline: {type: string, format: date-time}
+        state: {type: string, enum: [pending, complete], description: Complete once the auditor has found no copy in any bucket.}
+        overdue: {type: boolean}
+        reasons:
+          description: Why it is pending.
+          type: array
+          items: {type: object, required: [code, detail], properties: {code: {type: string}, detail: {type: string}}}
+        checked_at: {type: string, format: date-time}
+        completed_at: {type: string, format: date-time}
+        buckets: {type: array, items: {type: string}}
+        caveats: {type: array, items: {type: string}, description: What the auditor could not verify about the buckets.}
+        not_covered: {type: array, items: {type: string}}
     Trimmed:
       type: object
       required: [stream, live_from]
@@ -2079,6 +2169,7 @@ components:
         live_from: {$ref: "#/components/schemas/Position"}
         deleted: {type: boolean}
         purging: {type: boolean, description: The purge is scheduled; an auditor carries it out.}
+        receipt: {$ref: "#/components/schemas/ReceiptID"}
         skipped_shards: {type: array, items: {type: integer}, description: The shard of the stream if force took it over.}
         unchanged: {type: boolean, description: The trim found no row to delete.}
     Consumer:
@@ -2137,6 +2228,7 @@ components:
             - no-such-consumer
             - no-such-group
             - no-such-method
+            - no-such-receipt
             - no-such-route
             - no-such-rule
             - no-such-stream

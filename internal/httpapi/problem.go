@@ -91,6 +91,7 @@ var kinds = []struct {
 	{broker.ErrChainEnded, http.StatusGone, "chain-ended"},
 	{broker.ErrOpenTransaction, http.StatusConflict, "open-transaction"},
 	{txn.ErrNotOpen, http.StatusNotFound, "no-such-transaction"},
+	{broker.ErrNoReceipt, http.StatusNotFound, "no-such-receipt"},
 	{topics.ErrNoTopic, http.StatusNotFound, "no-such-topic"},
 	{broker.ErrNoTopic, http.StatusNotFound, "no-such-topic"},
 	{erasure.ErrTooMany, http.StatusBadRequest, "invalid-request"},

@@ -163,6 +163,17 @@ func AddConfigs(configs map[string]string, text string) error {
 }
 
 func (s *server) deleteTopic(w http.ResponseWriter, r *http.Request) (sdk.Topic, error) {
-	name := r.PathValue("topic")
-	return sdk.Topic{Name: name}, s.Stack.Topics.For(s.session(w, r)).DeleteTopic(r.Context(), name)
+	q, name, session := r.URL.Query(), r.PathValue("topic"), s.Stack.Topics.For(s.session(w, r))
+	purge, err := boolParam(q, "purge")
+	if err != nil {
+		return sdk.Topic{}, err
+	}
+	if purge {
+		receipt, err := session.PurgeTopic(r.Context(), name, q.Get("reference"))
+		return sdk.Topic{Name: name, Receipt: receipt}, err
+	}
+	if q.Get("reference") != "" {
+		return sdk.Topic{}, broker.ErrReferenceAlone
+	}
+	return sdk.Topic{Name: name}, session.DeleteTopic(r.Context(), name)
 }

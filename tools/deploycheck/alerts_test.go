@@ -91,6 +91,10 @@ var stories = map[string]story{
 		[]string{`strandline_versioned_buckets{instance="a"} 1` + constant},
 		[]string{`strandline_versioned_buckets{instance="a"} 0` + constant},
 	},
+	"StrandlineReceiptOverdue": {
+		[]string{`strandline_receipts_overdue{instance="a"} 1` + constant},
+		[]string{`strandline_receipts_overdue{instance="a"} 0` + constant, `strandline_receipts_pending{instance="a"} 3` + constant},
+	},
 	"StrandlineMirrorFallback": {
 		mirroring("w", "1", "0+300", "0+300"),
 		slices.Concat(mirroring("disabled", "0", "0+0", "0+300"), mirroring("busy", "1", "0+30000", "0+300"), mirroring("quiet", "1", "0+0", "0+1")),

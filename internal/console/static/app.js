@@ -6,16 +6,17 @@ import { card, code, field, form, h, link, note } from "./dom.js";
 import { group, groups } from "./groups.js";
 import { overview } from "./overview.js";
 import { Page } from "./page.js";
+import { receipts } from "./receipts.js";
 import { explain, storage } from "./storage.js";
 import { stream, streams } from "./streams.js";
 import { topic, topics } from "./topics.js";
 import { users } from "./users.js";
 
-const views = new Map(Object.entries({ overview, topics, topic, groups, group, streams, stream, cursors, storage, explain, auditor, users }));
+const views = new Map(Object.entries({ overview, topics, topic, groups, group, streams, stream, cursors, storage, explain, auditor, receipts, users }));
 const parents = { topic: "topics", group: "groups", stream: "streams", explain: "storage" };
 const unavailable = {
   auditor: ["topics", "groups", "streams", "cursors", "users"],
-  cache: ["topics", "groups", "streams", "cursors", "storage", "auditor", "users"],
+  cache: ["topics", "groups", "streams", "cursors", "storage", "auditor", "receipts", "users"],
   limited: ["overview", "explain", "auditor", "users"],
 };
 const $ = (selector) => document.querySelector(selector);

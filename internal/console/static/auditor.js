@@ -30,6 +30,8 @@ const EVENTS = {
   "delete-idle": ["", "Idle streams that start with % were deleted."],
   "delete-prefix": ["", "Streams that start with % were deleted."],
   "trim": ["", "Stream % was trimmed."],
+  "erase": ["", "Rows were erased, with receipt %."],
+  "receipt-complete": ["good", "Receipt % is complete."],
   "retention-rule": ["", "The retention rule for prefix % was changed."],
   "cursor-create": ["", "A cursor was created on stream %."],
   "cursor-reset": ["", "A cursor of stream % was reset."],

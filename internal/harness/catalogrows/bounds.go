@@ -132,3 +132,14 @@ func (mergedSlots) String() string {
 func (mergedSlots) check(rows []Row, _ *Census, run Run) error {
 	return checkCount(rows, 2*run.Chains+sumAmounts(rows)/bytesPerSlotRow)
 }
+
+// erasedPages bounds the positions of erased rows. Two neighbours among a chain's pages fill more than one page.
+type erasedPages struct{}
+
+const erasedBytes, erasedPageBytes = 64 << 20, 64 << 10
+
+func (erasedPages) String() string { return fmt.Sprintf("%d MiB", erasedBytes>>20) }
+
+func (erasedPages) check(rows []Row, _ *Census, run Run) error {
+	return checkCount(rows, run.Chains+2*erasedBytes/erasedPageBytes)
+}

@@ -22,7 +22,8 @@ func fullCensus() *Census {
 		burnedIntents: {burned}, lateChecks: {burned}, "state txn/aborts/": {abort}, "state txn/hidden/": {abort},
 	}}
 	for k, n := range map[Kind]int{
-		"audit": 531_000, "state volumes/": 256, trimmedSlots: 38, "term": 40, "topology": 2, "chain": 18, "mirror_gate": 18,
+		"state erasure/receipts/": 20_000, "state erasure/repeats/": 20_000, "state erasure/rows/": 2066,
+		"audit": 551_000, "state volumes/": 256, trimmedSlots: 38, "term": 40, "topology": 2, "chain": 18, "mirror_gate": 18,
 		"marker sweep": 18, "state arrivals/": 18, "state clean/": 18, "state expiry/": 18, voidRanges: 64, voidAborts: 18,
 	} {
 		c.Rows[k] = make([]Row, n)
@@ -58,14 +59,14 @@ func TestYoungBurnedKeyNeedsATimelyRemoval(t *testing.T) {
 }
 
 func TestUnknownKindIsAFinding(t *testing.T) {
-	for _, k := range []Kind{"new_table", "marker new-duty", stateKind("new/key"), stateKind("txn/new/key")} {
+	for _, k := range []Kind{"new_table", "marker new-duty", stateKind("new/key"), stateKind("txn/new/key"), stateKind("erasure/new/key")} {
 		wantFindings(t, &Census{Rows: map[Kind][]Row{k: {{}}}}, k)
 	}
 }
 
 func TestEveryStateFamilyHasAKind(t *testing.T) {
 	for _, f := range statetable.Families {
-		hasSeveralKinds := f.Prefix == statetable.Transactions
+		hasSeveralKinds := f.Prefix == statetable.Transactions || f.Prefix == statetable.Erasure
 		if !hasSeveralKinds && !stateKind(f.Prefix+"key").known() {
 			t.Errorf("the state family %s has no kind; add it to kinds.go", f.Prefix)
 		}

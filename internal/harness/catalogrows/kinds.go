@@ -6,6 +6,7 @@ import (
 
 	"github.com/strandline/strandline/internal/catalog/streambatch"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
+	"github.com/strandline/strandline/internal/streams/erasure"
 )
 
 // Kind is a table's name, optionally followed by a space and a part of the table.
@@ -21,23 +22,26 @@ const (
 )
 
 var history = map[Kind]bound{
-	burnedIntents:       burnDelay{},
-	lateChecks:          burnDelay{},
-	"state txn/aborts/": cleaningRounds{},
-	"state txn/hidden/": cleaningRounds{},
-	"audit":             atMost(streambatch.MaxEvents()),
-	"state volumes/":    atMost(256),
-	trimmedSlots:        mergedSlots{},
-	"term":              per{1, acquisition},
-	"topology":          per{1, epoch},
-	"chain":             per{1, chain},
-	"mirror_gate":       per{1, chain},
-	"marker sweep":      per{1, chain},
-	"state arrivals/":   per{1, chain},
-	"state clean/":      per{1, chain},
-	"state expiry/":     per{1, chain},
-	voidRanges:          per{txn.Lanes, databaseStart},
-	voidAborts:          per{1, interruptedTransaction},
+	burnedIntents:             burnDelay{},
+	lateChecks:                burnDelay{},
+	"state txn/aborts/":       cleaningRounds{},
+	"state txn/hidden/":       cleaningRounds{},
+	"audit":                   atMost(streambatch.MaxEvents()),
+	"state volumes/":          atMost(256),
+	"state erasure/receipts/": atMost(2 * erasure.KeptReceipts),
+	"state erasure/repeats/":  atMost(2 * erasure.KeptReceipts),
+	"state erasure/rows/":     erasedPages{},
+	trimmedSlots:              mergedSlots{},
+	"term":                    per{1, acquisition},
+	"topology":                per{1, epoch},
+	"chain":                   per{1, chain},
+	"mirror_gate":             per{1, chain},
+	"marker sweep":            per{1, chain},
+	"state arrivals/":         per{1, chain},
+	"state clean/":            per{1, chain},
+	"state expiry/":           per{1, chain},
+	voidRanges:                per{txn.Lanes, databaseStart},
+	voidAborts:                per{1, interruptedTransaction},
 }
 
 // batched has the live kinds that rise and fall with uploads, compaction and expiry.
@@ -50,6 +54,7 @@ var steady = []Kind{
 	"marker purge", "marker bucket-sweep", "state auditors/",
 	"state cleaned/", "state cursors/", "state deleted/", "state drain/", "state workers/", "state forgotten/", "state generation",
 	"state journal/", "state idle/", "state kafka/", "state kept/", "state local/", "state members/", "state purge/", "state rebuild/",
+	"state erasure/head", "state erasure/pending/", "state erasure/targets/",
 	"state retention/", "state session", "state stalls/", "state stranded/", "state witness", "state writers/",
 	"state txn/cut/", "state txn/ids/", "state txn/lost/", "state txn/owners/", "state txn/pending/", "state txn/series/",
 }

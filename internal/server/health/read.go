@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/server/volumes"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
@@ -171,6 +172,9 @@ func (r *reading) backlogs(ctx context.Context) error {
 		return err
 	}
 	r.Dead = catalog.SumDead(dead, r.Time)
+	if r.Receipts, err = erasure.CountPending(ctx, r.state, r.Time); err != nil {
+		return err
+	}
 	if r.Cleaning, err = cleaned.Sum(ctx, r.state, r.Time); err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/internal/recovery/stranded"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
 )
@@ -43,6 +44,8 @@ type Status struct {
 	Unregistered []string `json:"unregistered,omitempty"`
 	// Dead are the deleted rows that are still stored.
 	Dead catalog.DeadTotals `json:"dead"`
+	// Receipts counts the erasures and purges that are not complete.
+	Receipts erasure.Totals `json:"receipts,omitzero"`
 	// Cleaning covers the partitions of compacted topics in which an auditor has seen rows.
 	Cleaning cleaned.Totals `json:"cleaning,omitzero"`
 	// Lag is the latest sample of all groups and cursors, without its series, or nil.

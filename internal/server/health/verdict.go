@@ -38,7 +38,17 @@ type Problem struct {
 }
 
 func (st *Status) problems() []Problem {
-	return slices.Concat(st.databaseProblems(), st.incompleteProblems(), st.strandedProblems(), st.forcedProblems(), st.alarmProblems(), st.recoveryProblems(), st.mirrorProblems(), st.memberProblems(), st.absentProblems(), st.ownerProblems(), st.shardProblems(), st.stallProblems(), st.entryProblems(), st.auditorProblems())
+	return slices.Concat(st.databaseProblems(), st.incompleteProblems(), st.strandedProblems(), st.forcedProblems(), st.alarmProblems(), st.recoveryProblems(), st.mirrorProblems(), st.memberProblems(), st.absentProblems(), st.ownerProblems(), st.shardProblems(), st.stallProblems(), st.entryProblems(), st.auditorProblems(), st.receiptProblems())
+}
+
+func (st *Status) receiptProblems() []Problem {
+	if st.Receipts.Overdue == 0 {
+		return nil
+	}
+	return []Problem{{
+		fmt.Sprintf("The deadline of %s has passed, so erased or purged rows may still be stored.", printable.Count(st.Receipts.Overdue, "pending receipt")),
+		"Make sure that an auditor is running. For the reasons, run: strandline receipts ls --state pending, and then strandline receipts show ID",
+	}}
 }
 
 // Verdict is the first paragraph of status.

@@ -20,6 +20,8 @@ func (src *Sources) observeDuties(s sink) {
 	s.put("strandline_dead_oldest_age_seconds", sum.Dead.OldestAgeSeconds)
 	s.put("strandline_cleaning_due_partitions", float64(sum.Cleaning.Due))
 	s.put("strandline_cleaning_behind_seconds", sum.Cleaning.BehindSeconds)
+	s.put("strandline_receipts_pending", float64(sum.Receipts.Pending))
+	s.put("strandline_receipts_overdue", float64(sum.Receipts.Overdue))
 	s.put("strandline_lost_objects", float64(sum.Lost))
 	s.put("strandline_versioned_buckets", float64(sum.Versioned))
 	s.put("strandline_expiring_buckets", float64(sum.Expiring))

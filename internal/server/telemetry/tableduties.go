@@ -29,6 +29,8 @@ func dutyTable() []Group {
 			{Name: "strandline_dead_oldest_age_seconds", Kind: Gauge, Unit: Seconds, Help: "Age of the oldest dead bytes, or 0. It should stay below --gc-max-age plus three read graces."},
 			{Name: "strandline_cleaning_due_partitions", Kind: Gauge, Unit: None, Help: "Partitions of compacted topics that are due for cleaning, in the whole deployment."},
 			{Name: "strandline_cleaning_behind_seconds", Kind: Gauge, Unit: Seconds, Help: "The longest time that a partition has been due for cleaning, or 0."},
+			{Name: "strandline_receipts_pending", Kind: Gauge, Unit: None, Help: "Receipts of erasures and purges that are not complete, in the whole deployment."},
+			{Name: "strandline_receipts_overdue", Kind: Gauge, Unit: None, Help: "Pending receipts whose deadline has passed."},
 			{Name: "strandline_lost_objects", Kind: Gauge, Unit: None, Help: "Objects with live rows that this auditor found in no bucket. Any value above 0 means data loss."},
 			{Name: "strandline_versioned_buckets", Kind: Gauge, Unit: None, Help: "Buckets with versioning enabled, which keep deleted data. It is 0 with --accept-versioned."},
 			{Name: "strandline_expiring_buckets", Kind: Gauge, Unit: None, Help: "Buckets with a lifecycle rule that deletes or archives live objects."},

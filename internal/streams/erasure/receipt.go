@@ -128,6 +128,9 @@ func CheckReference(reference string) error {
 	return nil
 }
 
+// IsReceiptKey reports whether a key of the state table is that of a receipt.
+func IsReceiptKey(key string) bool { return strings.HasPrefix(key, receiptKeys) }
+
 // isID reports whether a text has the form of a whole ID.
 func isID(text string) bool {
 	stamp, random, _ := strings.Cut(text, "-")

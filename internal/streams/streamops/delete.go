@@ -66,6 +66,15 @@ func (m *Manager) deleteBatch(ctx context.Context, cuts []catalog.StreamCut, o D
 	if err != nil || !o.Purge {
 		return err
 	}
+	return m.armPurges(ctx, deleted)
+}
+
+// SchedulePurges has the auditor remove the streams' deleted rows early, and then erase their names.
+func (m *Manager) SchedulePurges(ctx context.Context, deleted []catalog.Stream) error {
+	return dbsession.Run(ctx, m.cat, func(ctx context.Context) error { return m.armPurges(ctx, deleted) })
+}
+
+func (m *Manager) armPurges(ctx context.Context, deleted []catalog.Stream) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(purgesAtOnce)
 	for _, s := range deleted {

@@ -1,0 +1,201 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/streams/erasure"
+)
+
+func referenceFlag(f *pflag.FlagSet, into *string) {
+	f.StringVar(into, "reference", "", "with --purge, store this text in the receipt, such as a ticket number; do not put personal data in it")
+}
+
+// checkReference also clears a reference that comes from a setting, which would join unrelated requests.
+func (a *app) checkReference(cmd *cobra.Command, purge bool, reference *string) error {
+	if !a.typed(cmd, "reference") {
+		*reference = ""
+		return nil
+	}
+	if !purge {
+		return usage("--reference requires --purge, because only a purge has a receipt; nothing was deleted")
+	}
+	if err := erasure.CheckReference(*reference); err != nil {
+		return usage("--reference: %w", err)
+	}
+	return nil
+}
+
+// receiptNotice is the line that follows a result with a receipt.
+func receiptNotice(id string) string {
+	if id == "" {
+		return ""
+	}
+	return fmt.Sprintf("\nReceipt %s. To see when it is complete, run strandline receipts show %[1]s", id)
+}
+
+// purgeNotice is receiptNotice for rm --purge, which also works below the format level of receipts.
+func purgeNotice(id string) string {
+	if id == "" {
+		return "\nThis purge has no receipt, because receipts need format level 0.7.0; see strandline upgrade."
+	}
+	return receiptNotice(id)
+}
+
+func (a *deleteCommands) receiptsCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "receipts", Short: "List and show the receipts of erasures and purges",
+		Long: "A receipt is pending until the auditor has checked every bucket and found no copy of its rows.\n\n" +
+			"Pending receipts are kept, and so are the newest " + countText(erasure.KeptReceipts) + " complete ones with a reference, and as many without one. " +
+			"A limited token sees only the receipts of its own requests.",
+	}
+	cmd.AddCommand(a.receiptsList(), a.receiptsShow())
+	return cmd
+}
+
+func (a *deleteCommands) receiptsList() *cobra.Command {
+	cmd := &cobra.Command{Use: "ls", Aliases: []string{"list"}, Short: "List receipts, newest first", Args: cobra.NoArgs}
+	tg := newTarget(cmd.Flags())
+	state := cmd.Flags().String("state", "", "list only the receipts that are pending, or complete")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if *state != "" && *state != client.ReceiptPending && *state != client.ReceiptComplete {
+			return usage("--state %q: use pending or complete", *state)
+		}
+		return a.withTarget(cmd.Context(), tg, node.ModeRead, func(c *client.Client) error {
+			var all []client.Receipt
+			for r, err := range c.Receipts(cmd.Context(), client.ReceiptOptions{State: *state}) {
+				if err != nil {
+					return err
+				}
+				all = append(all, r)
+			}
+			if a.json {
+				return a.printReceiptLines(all)
+			}
+			return a.printReceiptTable(all)
+		})
+	}
+	return cmd
+}
+
+func (a *deleteCommands) receiptsShow() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "show {ID | REFERENCE}", Short: "Show a receipt, why it is pending, and what it does not cover",
+		Long: "A reference can have several receipts. They are shown newest first, and with --json one per line.",
+		Args: cobra.ExactArgs(1),
+	}
+	tg := newTarget(cmd.Flags())
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if args[0] == "" {
+			return usage("give a receipt's ID or reference; see strandline receipts ls")
+		}
+		return a.withTarget(cmd.Context(), tg, node.ModeRead, func(c *client.Client) error {
+			found, err := c.FindReceipts(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			if len(found) == 0 {
+				return fmt.Errorf("no receipt has the ID or reference %q; see strandline receipts ls", args[0])
+			}
+			if a.json {
+				return a.printReceiptLines(found)
+			}
+			return a.printReceipts(found)
+		})
+	}
+	return cmd
+}
+
+func (a *deleteCommands) printReceiptLines(all []client.Receipt) error {
+	for i := range all {
+		if err := a.printJSON(&all[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func receiptState(r *client.Receipt) string {
+	if r.Overdue {
+		return r.State + ", overdue"
+	}
+	return r.State
+}
+
+func receiptRows(r *client.Receipt) string {
+	if r.RowsEstimated {
+		return "about " + num(r.Rows)
+	}
+	return num(r.Rows)
+}
+
+func (a *deleteCommands) printReceiptTable(all []client.Receipt) error {
+	if len(all) == 0 {
+		_, err := fmt.Fprintln(a.out, "No receipts.")
+		return err
+	}
+	lines := [][]string{{"ID", "REFERENCE", "KIND", "ROWS", "STATE", "DEADLINE"}}
+	for i := range all {
+		r, reference := &all[i], "-"
+		if r.Reference != "" {
+			reference = printable.Name(r.Reference)
+		}
+		lines = append(lines, []string{r.ID, reference, r.Kind, receiptRows(r), receiptState(r), r.Deadline.Format(time.RFC3339)})
+	}
+	return table(a.out, lines)
+}
+
+func (a *deleteCommands) printReceipts(all []client.Receipt) error {
+	for i := range all {
+		if err := table(a.out, receiptFields(&all[i])); err != nil {
+			return err
+		}
+		fmt.Fprintln(a.out)
+	}
+	_, err := fmt.Fprintf(a.out, "Not covered:\n  - %s\n", strings.Join(all[0].NotCovered, "\n  - "))
+	return err
+}
+
+func receiptFields(r *client.Receipt) (lines [][]string) {
+	add := func(name, value string) {
+		if value != "" {
+			lines = append(lines, []string{name, strings.Join(strings.Fields(value), " ")})
+		}
+	}
+	addTime := func(name string, t time.Time) {
+		if !t.IsZero() {
+			add(name, t.Format(time.RFC3339))
+		}
+	}
+	add("Receipt", r.ID)
+	add("Reference", r.Reference)
+	add("Kind", r.Kind)
+	add("Requested by", r.RequestedBy)
+	addTime("Requested at", r.RequestedAt)
+	add("Rows", receiptRows(r)+" in "+countOf(r.Streams, "stream"))
+	if r.Superseded > 0 {
+		add("Superseded", countOf(r.Superseded, "older value")+" of compacted keys, erased too")
+	}
+	if r.Unchecked > 0 {
+		add("Unchecked", countOf(r.Unchecked, "row")+" could not be read or parsed, and may match")
+	}
+	addTime("Deadline", r.Deadline)
+	add("State", receiptState(r))
+	for _, reason := range r.Reasons {
+		add("Reason", reason.Code+": "+reason.Detail)
+	}
+	addTime("Checked at", r.CheckedAt)
+	addTime("Completed at", r.CompletedAt)
+	add("Buckets", strings.Join(r.Buckets, ", "))
+	for _, caveat := range r.Caveats {
+		add("Caveat", caveat)
+	}
+	return lines
+}
