@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 
@@ -194,6 +195,8 @@ func valueLines(data []byte) (values []string, _ error) {
 		number++
 		switch trimmed := strings.TrimSpace(line); {
 		case trimmed == "":
+		case !utf8.ValidString(line) || strings.Contains(line, "\x00"):
+			return nil, fmt.Errorf("line %d: %w; save the file as UTF-8", number, textfile.ErrEncoding)
 		case trimmed != line:
 			return nil, fmt.Errorf("line %d starts or ends with white space; remove that, or give the value on the command line", number)
 		case len(values) == rowformat.MaxMatchValues:
