@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"slices"
 	"time"
+
+	"github.com/strandline/strandline/segment"
 )
 
 // PurgeRecord is what a deployment remembers of a name's purges.
@@ -18,6 +20,22 @@ type PurgeRecord struct {
 	CompleteSince time.Time `json:"complete_since"`
 	// Created is zero if the deployment has forgotten the stream, or never had it.
 	Created time.Time `json:"created"`
+	// Erased has the stream's erased rows.
+	Erased []ErasedRows `json:"erased,omitempty"`
+	// ErasuresCompleteSince, if set, means that Erased may lack rows that were erased until then.
+	ErasuresCompleteSince time.Time `json:"erasures_complete_since,omitzero"`
+	// LastErasure is when the deployment's newest erasure was requested, of whatever stream.
+	LastErasure time.Time `json:"last_erasure,omitzero"`
+}
+
+// ErasedRows is erased rows of a stream in one epoch.
+type ErasedRows struct {
+	Epoch segment.Epoch `json:"epoch"`
+	Shard segment.Shard `json:"shard"`
+	// Seqs is in an internal encoding, for an undelete.
+	Seqs string `json:"seqs"`
+	// Restored means that an undelete had copied rows into the stream.
+	Restored bool `json:"restored,omitempty"`
 }
 
 // Purges returns one record for each name, in order. Release 0.6.0 and older lack the route, and recorded no purges.

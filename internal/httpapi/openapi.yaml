@@ -523,7 +523,7 @@ paths:
       operationId: findPurges
       x-scope: read
       x-kind: named
-      summary: Look up whether streams were purged
+      summary: Look up whether streams were purged, and which of their rows were erased
       description: Changes nothing. Purges that finished under release 0.6.0 or older are not recorded.
       requestBody:
         required: true
@@ -2100,6 +2100,20 @@ components:
         purged_before: {$ref: "#/components/schemas/Position"}
         complete_since: {type: string, format: date-time, description: The record may lack purges that finished until this time.}
         created: {type: string, format: date-time, description: Absent if the catalog does not have the stream.}
+        erased:
+          type: array
+          description: The stream's erased rows, which an undelete omits.
+          items:
+            type: object
+            required: [epoch, shard, seqs]
+            additionalProperties: false
+            properties:
+              epoch: {type: integer}
+              shard: {type: integer}
+              seqs: {type: string, description: In an internal encoding.}
+              restored: {type: boolean, description: An undelete had copied rows into the stream.}
+        erasures_complete_since: {type: string, format: date-time, description: The list may lack rows that were erased until this time.}
+        last_erasure: {type: string, format: date-time, description: When the deployment's newest erasure was requested.}
     PrefixDeleted:
       type: object
       required: [prefix, streams, sample]

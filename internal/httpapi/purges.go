@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -17,6 +18,17 @@ type purgeRecordOut struct {
 	PurgedBefore  Position  `json:"purged_before,omitzero"`
 	CompleteSince time.Time `json:"complete_since,omitzero"`
 	Created       time.Time `json:"created,omitzero"`
+
+	Erased                []erasedRowsOut `json:"erased,omitempty"`
+	ErasuresCompleteSince time.Time       `json:"erasures_complete_since,omitzero"`
+	LastErasure           time.Time       `json:"last_erasure,omitzero"`
+}
+
+type erasedRowsOut struct {
+	Epoch    segment.Epoch `json:"epoch"`
+	Shard    segment.Shard `json:"shard"`
+	Seqs     erasure.Seqs  `json:"seqs"`
+	Restored bool          `json:"restored,omitempty"`
 }
 
 // findPurges takes the names in the body, because a prefix cannot find those that are erased.
@@ -33,7 +45,10 @@ func (s *server) findPurges(w http.ResponseWriter, r *http.Request) ([]purgeReco
 	}
 	out := make([]purgeRecordOut, len(records))
 	for i, p := range records {
-		out[i] = purgeRecordOut{p.Stream, Position(p.Before), p.CompleteSince, p.Created}
+		out[i] = purgeRecordOut{p.Stream, Position(p.Before), p.CompleteSince, p.Created, nil, p.ErasuresCompleteSince, p.LastErasure}
+		for _, e := range p.Erased {
+			out[i].Erased = append(out[i].Erased, erasedRowsOut{e.Chain.Epoch, e.Chain.Shard, e.Seqs, e.Restored})
+		}
 	}
 	return out, nil
 }

@@ -17,6 +17,8 @@ import (
 // ErrTargetInUse means that a restore would overwrite a bucket's objects or a catalog.
 var ErrTargetInUse = errors.New("cannot restore here")
 
+var errCatalogGone = fmt.Errorf("%w: the new catalog has disappeared; run strandline rebuild", check.ErrNoDeployment)
+
 // Work sets the concurrency and the progress reports of an operation. The zero value is usable.
 type Work struct {
 	// Concurrency limits the requests in flight. With 1 their order is fixed.
@@ -52,6 +54,8 @@ type RestoreTarget struct {
 	NewID   func() segment.UUID
 	// WithCatalog calls use with the catalog that Rebuild would replace, or with nil if there is none.
 	WithCatalog func(ctx context.Context, use func(catalog.Catalog) error) error
+	// WithWritableCatalog is needed if the catalog of WithCatalog is read-only.
+	WithWritableCatalog func(ctx context.Context, use func(catalog.Catalog) error) error
 	// RefuseLive fails if a process uses the surviving catalog. Only KeepID needs it.
 	RefuseLive func(context.Context, catalog.Catalog) error
 	// CheckBuckets, if set, runs before the first write.
@@ -100,7 +104,7 @@ func (d *Destination) Restore(ctx context.Context, target RestoreTarget, req Res
 		return nil, err
 	}
 	r := &restore{RestoreRequest: req, from: d, target: target, home: standard.First()}
-	for _, step := range []func(context.Context) error{r.readRecord, r.readStage, r.copySnapshot, r.rebuildCatalog, r.deleteRecord} {
+	for _, step := range []func(context.Context) error{r.readRecord, r.readStage, r.copySnapshot, r.rebuildCatalog, r.eraseAgain, r.deleteRecord} {
 		if err := step(ctx); err != nil {
 			return nil, r.explainFailure(ctx, err)
 		}
@@ -159,7 +163,7 @@ func (r *restore) noteUnmatchedPrefixes(ctx context.Context) error {
 	}
 	return r.target.WithCatalog(ctx, func(cat catalog.Catalog) error {
 		if cat == nil {
-			return fmt.Errorf("%w: the new catalog has disappeared; run strandline rebuild", check.ErrNoDeployment)
+			return errCatalogGone
 		}
 		for _, prefix := range r.Filter.Prefixes {
 			found, err := cat.LiveStreams(ctx, prefix, "", 1)

@@ -58,7 +58,12 @@ func (d *Destination) restoreIntoBuckets(ctx context.Context, cfg node.Config, b
 	var rebuilt node.Rebuilt
 	target := RestoreTarget{
 		Classes: cached, NewID: uuid.New,
-		WithCatalog: func(ctx context.Context, use func(catalog.Catalog) error) error { return withCatalog(ctx, &cfg, use) },
+		WithCatalog: func(ctx context.Context, use func(catalog.Catalog) error) error {
+			return withCatalog(ctx, &cfg, node.ModeRead, use)
+		},
+		WithWritableCatalog: func(ctx context.Context, use func(catalog.Catalog) error) error {
+			return withCatalog(ctx, &cfg, node.ModeWrite, use)
+		},
 		RefuseLive: func(ctx context.Context, cat catalog.Catalog) error {
 			return rebuild.RefuseLiveCatalog(ctx, rebuild.Options{Previous: cat, Wait: wakeup.Sleep, Probes: node.LiveProbes(), Progress: req.Progress})
 		},
@@ -82,8 +87,8 @@ func (d *Destination) restoreIntoBuckets(ctx context.Context, cfg node.Config, b
 	return restored, nil
 }
 
-func withCatalog(ctx context.Context, cfg *node.Config, use func(catalog.Catalog) error) error {
-	cat, err := cfg.OpenCatalog(ctx, node.ModeRead)
+func withCatalog(ctx context.Context, cfg *node.Config, mode node.Mode, use func(catalog.Catalog) error) error {
+	cat, err := cfg.OpenCatalog(ctx, mode)
 	if errors.Is(err, check.ErrNoDeployment) {
 		return use(nil)
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
@@ -22,6 +23,8 @@ type selection struct {
 	manifest *backup.Manifest
 	filter   backup.Filter
 	leaveGap bool // after each partition's offsets
+	// deployment is asked which rows were erased. It is nil if no row will be read.
+	deployment *client.Client
 }
 
 // index is a snapshot with a temporary catalog.
@@ -47,6 +50,11 @@ func (j *job) withIndex(ctx context.Context, s selection, use func(*index) error
 		return err
 	}
 	x := &index{Node: built.Node, selection: s, report: built.Report, prefix: topic.Prefix(found[topic.PrefixKey].Value)}
+	if s.deployment != nil {
+		if err := j.applyErasures(ctx, x, s.deployment); err != nil {
+			return j.Backup.ExplainFailure(ctx, s.manifest.ID, err)
+		}
+	}
 	return j.Backup.ExplainFailure(ctx, s.manifest.ID, use(x))
 }
 

@@ -103,7 +103,7 @@ func (j prefixJob) unfinished(ctx context.Context, live map[string]bool) (origin
 
 // withStreams returns ErrNotInSnapshot if no stream with the prefix has rows.
 func (j prefixJob) withStreams(ctx context.Context, m *backup.Manifest, use func(*index, []savedStream) error) error {
-	return j.withIndex(ctx, selection{manifest: m, filter: backup.Filter{Prefixes: []string{j.Name}}}, func(x *index) error {
+	return j.withIndex(ctx, selection{manifest: m, filter: backup.Filter{Prefixes: []string{j.Name}}, deployment: j.target}, func(x *index) error {
 		if err := x.checkComplete(); err != nil {
 			return err
 		}

@@ -18,6 +18,8 @@ import (
 // clockSlack covers the difference between the clocks of the catalog and of the backup.
 const clockSlack = time.Minute
 
+const askAdvice = "check that --server names a running writer of this release, and the token's scopes"
+
 // findPurged returns a refusal for each stream whose saved rows the deployment has purged, or may have.
 func (j *job) findPurged(ctx context.Context, target *client.Client, m *backup.Manifest, saved []savedStream) (map[string]error, error) {
 	refusals := map[string]error{}
@@ -30,11 +32,15 @@ func (j *job) findPurged(ctx context.Context, target *client.Client, m *backup.M
 	}
 	records, err := target.Purges(ctx, names)
 	if err != nil {
-		return nil, cannotCheck(err, "check that --server names a running writer of this release, and the token's scopes")
+		return nil, cannotCheck(err, askAdvice)
 	}
 	since := m.Began.Add(-clockSlack)
 	var forgotten []string
 	for i, r := range records {
+		erasedCopies, err := saved[i].hasErasedCopies(&r)
+		if err != nil {
+			return nil, err
+		}
 		purged, err := saved[i].beginsBefore(ctx, segment.Pos(r.PurgedBefore))
 		switch {
 		case err != nil:
@@ -44,6 +50,10 @@ func (j *job) findPurged(ctx context.Context, target *client.Client, m *backup.M
 				"to bring them back anyway, pass --include-purged", ErrPurged, r.Stream)
 		case r.CompleteSince.After(since):
 			refusals[r.Stream] = mayBePurged(r.Stream, "the deployment has purged more streams since the snapshot than it remembers")
+		case r.ErasuresCompleteSince.After(since):
+			refusals[r.Stream] = mayBeErased(r.Stream, "the deployment has erased more rows since the snapshot than it remembers")
+		case erasedCopies:
+			refusals[r.Stream] = mayBeErased(r.Stream, "rows were erased after an undelete had given them new positions")
 		case r.Created.IsZero() || r.Created.After(m.Finished):
 			forgotten = append(forgotten, r.Stream)
 		}
@@ -71,11 +81,15 @@ func addUnrecorded(ctx context.Context, target *client.Client, since time.Time, 
 }
 
 func cannotCheck(cause error, next string) error {
-	return fmt.Errorf("cannot check whether the rows were purged: %w\nNothing was copied; %s, or skip the check with --include-purged", cause, next)
+	return fmt.Errorf("cannot check whether the rows were purged or erased: %w\nNothing was copied; %s, or skip the check with --include-purged", cause, next)
 }
 
 func mayBePurged(name, why string) error {
 	return fmt.Errorf("%w: %q may have been purged, because %s; if you know that it was not, pass --include-purged", ErrPurged, name, why)
+}
+
+func mayBeErased(name, why string) error {
+	return fmt.Errorf("%w: erased rows of %q could return, because %s; choose a later snapshot, or pass --include-purged and repeat those erasures on the copy", ErrPurged, name, why)
 }
 
 // beginsBefore reports whether the stream's first row precedes a position.

@@ -81,7 +81,7 @@ func (x *index) savedStreams(ctx context.Context, prefix string) (saved []savedS
 
 // withRows returns ErrNotInSnapshot if the stream has no rows.
 func (j streamJob) withRows(ctx context.Context, m *backup.Manifest, use func(*index, savedStream) error) error {
-	return j.withIndex(ctx, selection{manifest: m, filter: backup.Filter{Streams: []string{j.Name}}}, func(x *index) error {
+	return j.withIndex(ctx, selection{manifest: m, filter: backup.Filter{Streams: []string{j.Name}}, deployment: j.target}, func(x *index) error {
 		for _, name := range []string{j.Name, j.As} {
 			if x.prefix.Has(name) {
 				return fmt.Errorf("%w: %q; use --topic with the topic's name", ErrPartition, name)

@@ -21,7 +21,7 @@ import (
 )
 
 // Topic copies a topic's committed records with their offsets, its configs and its groups' offsets.
-// Producers are refused until the copy is complete and verified. api is the same deployment, and is only asked about purges.
+// Producers are refused until the copy is complete and verified. api is the same deployment, and is only asked about purges and erasures.
 func Topic(ctx context.Context, target kafkaclient.Connection, api *client.Client, o Options) (*Result, error) {
 	j := topicJob{newJob(o), target, api}
 	result, err := j.run(ctx)
@@ -70,7 +70,7 @@ func (j topicJob) run(ctx context.Context) (*Result, error) {
 	}
 	result := j.result(m.Entry())
 	result.OffsetGap = j.gap()
-	part := selection{manifest: m, filter: backup.Filter{Prefixes: []string{saved.streams}}, leaveGap: j.gap() > 0}
+	part := selection{manifest: m, filter: backup.Filter{Prefixes: []string{saved.streams}}, leaveGap: j.gap() > 0, deployment: j.api}
 	return result, j.withIndex(ctx, part, func(x *index) error { return j.copy(ctx, x, from, result) })
 }
 

@@ -46,7 +46,7 @@ func (j topicJob) savedOffsets(ctx context.Context, from origin) (offsets import
 	if err != nil {
 		return offsets, err
 	}
-	err = j.withIndex(ctx, selection{manifest: m, filter: backup.Filter{Prefixes: []string{saved.streams}}}, func(x *index) error {
+	err = j.withIndex(ctx, selection{manifest: m, filter: backup.Filter{Prefixes: []string{saved.streams}}, deployment: j.api}, func(x *index) error {
 		ctx, stop := context.WithCancelCause(ctx)
 		defer stop(nil)
 		source, err := x.serveKafka(ctx, func(cause error) { stop(corruptRows(from.snapshot, cause)) })

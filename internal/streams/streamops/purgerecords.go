@@ -2,8 +2,11 @@ package streamops
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/segment"
 )
@@ -17,6 +20,12 @@ type PurgeRecord struct {
 	CompleteSince time.Time
 	// Created is zero if the catalog does not have the stream.
 	Created time.Time
+	// Erased has the stream's erased rows.
+	Erased []erasure.Entry
+	// ErasuresCompleteSince, if set, means that Erased may lack rows that were erased until then.
+	ErasuresCompleteSince time.Time
+	// LastErasure is when the deployment's newest erasure was requested.
+	LastErasure time.Time
 }
 
 // Purges returns one record for each name, in order.
@@ -40,5 +49,57 @@ func (m *Manager) Purges(ctx context.Context, names []string) ([]PurgeRecord, er
 			records[i].CompleteSince = time.Unix(0, int64(dropped)).UTC()
 		}
 	}
-	return records, nil
+	if err := m.addErased(ctx, records); err != nil {
+		return nil, err
+	}
+	return records, m.addErasureTimes(ctx, records)
+}
+
+func (m *Manager) addErased(ctx context.Context, records []PurgeRecord) error {
+	epochs, err := m.cat.Topologies(ctx)
+	if err != nil {
+		return err
+	}
+	for _, top := range epochs {
+		byShard := map[segment.Shard]map[erasure.Tag][]*PurgeRecord{}
+		for i := range records {
+			shard, tag := segment.ShardOf(records[i].Stream, top.Shards), erasure.TagOf(records[i].Stream)
+			if byShard[shard] == nil {
+				byShard[shard] = map[erasure.Tag][]*PurgeRecord{}
+			}
+			byShard[shard][tag] = append(byShard[shard][tag], &records[i])
+		}
+		for _, shard := range slices.Sorted(maps.Keys(byShard)) {
+			entries, err := erasure.Entries(ctx, m.state, segment.Chain{Epoch: top.Epoch, Shard: shard})
+			if err != nil {
+				return err
+			}
+			for _, e := range entries {
+				for _, r := range byShard[shard][e.Stream] {
+					r.Erased = append(r.Erased, e)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// addErasureTimes follows addErased, so that it covers a page that was dropped in between.
+func (m *Manager) addErasureTimes(ctx context.Context, records []PurgeRecord) error {
+	head, err := erasure.LoadHead(ctx, m.state)
+	if err != nil {
+		return err
+	}
+	receipts, err := erasure.Receipts(ctx, m.state)
+	if err != nil {
+		return err
+	}
+	var last time.Time
+	if i := slices.IndexFunc(receipts, func(r erasure.Receipt) bool { return r.Kind == erasure.KindErase }); i >= 0 {
+		last = receipts[i].Requested
+	}
+	for i := range records {
+		records[i].ErasuresCompleteSince, records[i].LastErasure = head.Dropped.UTC(), last.UTC()
+	}
+	return nil
 }
