@@ -85,10 +85,13 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"Usage":             {TakesPrefix, access.View, func(s *Session) error { return sitetest.ErrOf(s.Usage(ctx, health.UsageQuery{})) }},
 		"Rules":             {TakesPrefix, access.View, func(s *Session) error { return sitetest.ErrOf(s.Rules(ctx)) }},
 		"DeletePrefix":      {TakesPrefix, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.DeletePrefix(ctx, PrefixDelete{Prefix: other})) }},
-		"Receipts":          {TakesPrefix, "view read admin", func(s *Session) error { return sitetest.ErrOf(s.Receipts(ctx, ReceiptQuery{})) }},
-		"Flush":             {TakesPrefix, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.Flush(ctx, FlushScope{})) }},
-		"ReadPrefix":        {TakesPrefix, access.View, func(s *Session) error { return firstErr(s.ReadPrefix(ctx, PrefixRead{})) }},
-		"ResumePrefix":      {TakesPrefix, access.View, func(s *Session) error { return firstErr(s.ResumePrefix(ctx, nil, segment.Chain{}, 1, 1)) }},
+		"Erase": {TakesPrefix, access.Admin, func(s *Session) error {
+			return sitetest.ErrOf(s.Erase(ctx, Erase{Stream: other, Positions: []string{"1"}}))
+		}},
+		"Receipts":     {TakesPrefix, "view read admin", func(s *Session) error { return sitetest.ErrOf(s.Receipts(ctx, ReceiptQuery{})) }},
+		"Flush":        {TakesPrefix, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.Flush(ctx, FlushScope{})) }},
+		"ReadPrefix":   {TakesPrefix, access.View, func(s *Session) error { return firstErr(s.ReadPrefix(ctx, PrefixRead{})) }},
+		"ResumePrefix": {TakesPrefix, access.View, func(s *Session) error { return firstErr(s.ResumePrefix(ctx, nil, segment.Chain{}, 1, 1)) }},
 		"ReadPrefixOwned": {TakesPrefix, access.View, func(s *Session) error {
 			return readErr(s.ReadPrefixOwned(ctx, PrefixRead{}, segment.Chain{}, 1))
 		}},

@@ -178,6 +178,38 @@ func TestEraseNeverMakesAnOlderValueCurrent(t *testing.T) {
 	})
 }
 
+func TestEraseFindsCleanedValuesThatASlotStillHas(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w := x.start()
+		sitetest.Must(w.CreateTopic(t.Context(), NewTopic{Name: "orders", Partitions: 1, Configs: map[string]string{topic.PolicyConfig: "compact"}}))(t)
+		w.produceKeyed(nil, "c1 a1X b1 d1 a2 b2X d2")
+		x.Must(w.Log.Flush(t.Context()))
+		x.keepOnly(1, 1<<20, []int64{0, 4, 5, 6})
+		if got := w.mustErase(t, containing("X", broker.Erase{Topic: "orders"})); got.Rows != 2 || got.Superseded != 1 {
+			t.Fatalf("%+v", got)
+		}
+		var left []string
+		for row, err := range sitetest.Must(coldload.New(x.Cat, x.Classes, coldload.Config{}))(t).Scan(t.Context(), segment.Chain{Epoch: 1}, 0) {
+			x.Must(err)
+			left = append(left, string(row.Payload))
+		}
+		if got := strings.Join(left, " "); got != "c1 d1 a2 d2" {
+			t.Fatalf("the shard has %s", got)
+		}
+	})
+}
+
+func TestEraseCoversTheMirroredRowsOfADeadOwner(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		x.EnableMirror()
+		w := x.start()
+		sitetest.Must(w.Log.Append(t.Context(), "s", []segment.Row{{Payload: []byte("ann")}, {Payload: []byte("bob")}}, localtier.AckMirrored))(t)
+		w.Kill()
+		x.start().mustErase(t, containing("ann", broker.Erase{Stream: "s"}))
+		x.wantErasedWords("s", "ann")
+	})
+}
+
 func TestEraseReportsDamageAndContinues(t *testing.T) {
 	for name, damage := range map[string]func(x *topicSite, key string){
 		"lost": func(x *topicSite, key string) { sitetest.Must(x.Bucket.Delete(x.T.Context(), []string{key}))(x.T) },
