@@ -44,6 +44,8 @@ func TestEraseRefusesUnclearCommands(t *testing.T) {
 	} {
 		got := cli(t, "Jos\n", strings.Fields("erase --dir "+t.TempDir()+" "+line)...)
 		got.want(t, exitUsage, flag)
-		got.wantNot(t, "Jos")
+		if strings.Contains(got.err, "Jos") {
+			t.Errorf("the error quotes a value: %s", got.err)
+		}
 	}
 }
