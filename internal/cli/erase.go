@@ -42,6 +42,7 @@ func (a *deleteCommands) eraseCommand() *cobra.Command {
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			defer a.limitBatchMemory()()
 			r, err := f.request(func(flag string) bool { return a.typed(cmd, flag) }, a.in)
 			if err != nil {
 				return err

@@ -131,6 +131,20 @@ func TestEraseCoversEveryEpochAndUnpublishedRows(t *testing.T) {
 	})
 }
 
+func TestEraseSearchesEachRowOfALongStreamOnce(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w := x.start()
+		w.appendWords("s", "ann")
+		w.Stop()
+		x.Reshard(2)
+		w = x.start()
+		w.appendWords("s", strings.Repeat("ann bob ann ", 23_001))
+		if got := w.mustErase(t, containing("ann", broker.Erase{Stream: "s"})); got.Rows != 46_003 || got.Searched != 69_004 {
+			t.Fatalf("%+v", got)
+		}
+	})
+}
+
 func TestEraseByPosition(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		w := x.start()

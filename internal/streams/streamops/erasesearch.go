@@ -19,10 +19,14 @@ import (
 )
 
 const (
-	// maxLanes is how many chains or streams are searched at once.
-	maxLanes = 4
-	// searchBytes is what all lanes may read ahead.
-	searchBytes = 64 << 20
+	// chainLanes is how many chains are searched at once. Each can hold 50 MiB of refs and footers.
+	chainLanes = 2
+	// streamLanes share one stream, because matching takes longer than reading.
+	streamLanes = 4
+	// minPartSeqs keeps a short stream in one part.
+	minPartSeqs = 1 << 14
+	// laneBytes is what a lane may read ahead. It also bounds the refs that a scan holds.
+	laneBytes = 16 << 20
 )
 
 // rowSearch is one call of Find.
@@ -43,8 +47,11 @@ type searchLane struct {
 
 // newRowSearch uses a reader of its own, so that the search neither exceeds its memory nor fills a server's caches.
 func (m *Manager) newRowSearch(sel *eraseSelection, hidden *erasure.Cache) (*rowSearch, error) {
-	lanes := max(min(maxLanes, len(sel.streams), len(sel.chains)), 1)
-	reader, err := coldload.New(m.cat, m.classes, coldload.Config{MemoryBytes: searchBytes / int64(lanes), Erasures: hidden})
+	lanes := chainLanes
+	if len(sel.streams) == 1 {
+		lanes = streamLanes
+	}
+	reader, err := coldload.New(m.cat, m.classes, coldload.Config{MemoryBytes: laneBytes, Erasures: hidden})
 	if err != nil {
 		return nil, err
 	}
@@ -82,8 +89,7 @@ func (s *rowSearch) findMatches(ctx context.Context) error {
 		return inLanes(ctx, s, s.streams, (*searchLane).searchGiven)
 	}
 	if len(s.streams) == 1 {
-		st := s.streams[0]
-		return s.lanes[0].searchStream(ctx, st, st.Last)
+		return s.searchInParts(ctx, s.streams[0])
 	}
 	for i := range s.epochs {
 		if err := inLanes(ctx, s, s.scansIn(s.epochs[i].Epoch), (*searchLane).searchChain); err != nil {
@@ -91,6 +97,37 @@ func (s *rowSearch) findMatches(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// searchInParts divides a stream's last epoch evenly. The first part also has the earlier epochs.
+func (s *rowSearch) searchInParts(ctx context.Context, st *searchedStream) error {
+	plan, err := s.cat.Plan(ctx, catalog.PlanRequest{Stream: st.Name, From: segment.Pos{Epoch: st.Last.Epoch, Seq: 1}, Limit: 1})
+	if err != nil {
+		return err
+	}
+	first := st.Last.Seq
+	if len(plan.Refs) > 0 && plan.Refs[0].Epoch == st.Last.Epoch {
+		first = min(first, plan.Refs[0].First)
+	}
+	size := (st.Last.Seq - first) / streamLanes
+	if size < minPartSeqs || st.given != nil {
+		return s.lanes[0].searchStream(ctx, st, st.Last)
+	}
+	parts := make([]*searchedStream, streamLanes)
+	for i := range parts {
+		parts[i] = &searchedStream{Stream: st.Stream, topic: st.topic}
+		if i > 0 {
+			parts[i-1].Last.Seq = first + segment.Seq(i)*size
+			parts[i].next = parts[i-1].Last.Next()
+		}
+	}
+	err = inLanes(ctx, s, parts, func(l *searchLane, ctx context.Context, part *searchedStream) error {
+		return l.searchStream(ctx, part, part.Last)
+	})
+	for _, part := range parts {
+		st.matched = *st.matched.with(&part.matched)
+	}
+	return err
 }
 
 // searchGiven reads only as much of a stream as can have the given rows.
