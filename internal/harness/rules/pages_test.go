@@ -61,7 +61,7 @@ func anchors(page string) (names []string) {
 // TestPageCommands checks the subcommands, flags and make targets in the pages' code.
 func TestPageCommands(t *testing.T) {
 	code := regexp.MustCompile("(?s)```sh\n(.*?)```|```.*?```|`([^`]+)`")
-	flag := regexp.MustCompile(`(?:^| )--([a-z][a-z-]+)`)
+	flag := regexp.MustCompile(`(?:^| )--([a-z][a-z0-9-]+)`)
 	known, source, makefile := subcommands(t), commandSource(t), string(read(t, "Makefile"))+string(read(t, "tools/released.mk"))
 	for name, text := range markdownPages(t) {
 		for _, m := range code.FindAllStringSubmatch(strings.ReplaceAll(text, "\\\n", ""), -1) {
