@@ -131,6 +131,7 @@ func (k *checker) after(c *call) {
 	})
 	k.mirrored()
 	k.checkReceipts()
+	k.noteFailovers()
 	if strings.HasPrefix(c.key, statetable.SessionLoss) {
 		k.evidenceJustified()
 	}

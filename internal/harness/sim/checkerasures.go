@@ -30,6 +30,8 @@ type erasureState struct {
 type erasureLedger struct {
 	records  []*record // that may be erased
 	receipts []*promisedReceipt
+	// failoverAt is when the catalog last said that a replaced writer's disk may have rows.
+	failoverAt time.Time
 }
 
 type promisedReceipt struct {
@@ -46,7 +48,7 @@ func (k *checker) beginErasure(name string, rng *rand.Rand, streams ...string) *
 	if len(acked) == 0 {
 		return nil
 	}
-	q := &erasureRequest{stream: name, failoverReported: k.reportsFailover()}
+	q := &erasureRequest{stream: name, began: time.Now()}
 	for range 1 + rng.IntN(3) {
 		r := acked[len(acked)-1-rng.IntN(min(len(acked), 1<<rng.IntN(7)))]
 		q.rows = append(q.rows, r)
@@ -83,8 +85,8 @@ func (k *checker) erasureSucceeded(q *erasureRequest, result erasureResult) {
 	k.erasures.receipts = append(k.erasures.receipts, receipt)
 	if result.Unchecked > 0 {
 		k.sim.cover.hitLocked(k.sim, "erasure with unchecked rows")
-		if k.sim.cfg.strict && !q.failoverReported && !k.reportsFailover() {
-			k.violated(ruleErasedRead, "an erasure of %q left %d rows unchecked, although nothing was lost or reported", q.stream, result.Unchecked)
+		if k.sim.cfg.strict && k.erasures.failoverAt.Before(q.began) {
+			k.violated(ruleErasedRead, "an erasure of %q left %d rows unchecked, although nothing was lost or reported: %+v", q.stream, result.Unchecked, result.sample)
 		}
 		if k.excusedByLostObject() {
 			return
@@ -100,10 +102,14 @@ func (k *checker) erasureSucceeded(q *erasureRequest, result erasureResult) {
 	}
 }
 
-// reportsFailover reports whether the catalog says that a replaced writer's disk may have rows.
-func (k *checker) reportsFailover() bool {
-	failovers, err := stranded.List(context.Background(), k.sim.cat)
-	return err == nil && len(failovers) > 0
+// noteFailovers follows each change of the catalog.
+func (k *checker) noteFailovers() {
+	if !k.sim.cfg.erases {
+		return
+	}
+	if failovers, err := stranded.List(context.Background(), k.sim.cat); err == nil && len(failovers) > 0 {
+		k.erasures.failoverAt = time.Now()
+	}
 }
 
 // supersededBy returns the values that would become current if only r were erased.

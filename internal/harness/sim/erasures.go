@@ -37,14 +37,14 @@ func (c Config) WithErasures() Config {
 type erasureRequest struct {
 	stream string // or a prefix
 	rows   []*record
-
-	failoverReported bool // when it began
+	began  time.Time
 }
 
 // erasureResult is what the checker needs of a response.
 type erasureResult struct {
 	Receipt   string `json:"receipt"`
 	Unchecked uint64 `json:"unchecked"`
+	sample    []streamops.Unchecked
 }
 
 func (q *erasureRequest) texts() (texts []string) {
@@ -69,7 +69,7 @@ func (p *process) eraseAt(ctx context.Context, session *broker.Session, q *erasu
 	}})
 	p.hit("erase " + kindOf(err))
 	if err == nil && p.alive() {
-		p.sim.check.erasureSucceeded(q, erasureResult{erased.Receipt.ID, erased.Unchecked})
+		p.sim.check.erasureSucceeded(q, erasureResult{erased.Receipt.ID, erased.Unchecked, erased.Sample})
 	}
 	return err
 }
