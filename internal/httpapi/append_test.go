@@ -236,7 +236,7 @@ func TestCodes(t *testing.T) {
 		"lease-lost": 503, "closing": 503, "poisoned": 503, "halted": 503, "chain-closed": 503, "rolled-back": 503, "disk-full": 507,
 		"trimmed": 410, "deleted": 410, "lost": 500, "corrupt": 500, "no-such-stream": 404, "nothing-to-explain": 404, "beyond-tip": 409,
 		"catalog-unavailable": 503, "disk-error": 503, "store-denied": 503, "store-unavailable": 503, "timeout": 503, "cancelled": 503, "path-changed": 400,
-		"no-such-group": 404, "group-active": 409,
+		"no-such-group": 404, "no-such-receipt": 404, "group-active": 409,
 		"no-such-topic": 404, "topic-exists": 409, "topic-deleting": 409, "open-transaction": 409, "no-such-transaction": 404,
 	}
 	seen := map[string]bool{}

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -153,6 +154,7 @@ func TestRetryOfAnErasedBatchInAnOpenTransaction(t *testing.T) {
 		x.Must(w.store(retry))
 		x.Must(w.Log.Flush(t.Context()))
 		c.commit()
+		time.Sleep(txn.PollEvery)
 		w.wantSurvivors(committedFetch(1, 0, 1<<20), 0, 6, []int64{0, 2, 3, 4, 5})
 	})
 }

@@ -278,6 +278,7 @@ func topicOperations(ctx context.Context) map[string]topicOperation {
 		"Topic":         {anyScope, func(s *Session) error { return sitetest.ErrOf(s.Topic(ctx, p.Topic)) }},
 		"Produce":       {[]string{access.Append}, func(s *Session) error { return sitetest.ErrOf(s.Produce(ctx, Produce{Topic: p.Topic})) }},
 		"DeleteTopic":   {admin, func(s *Session) error { return s.DeleteTopic(ctx, p.Topic) }},
+		"PurgeTopic":    {admin, func(s *Session) error { return sitetest.ErrOf(s.PurgeTopic(ctx, p.Topic, "")) }},
 		"DeleteTopics":  {admin, func(s *Session) error { return s.DeleteTopics(ctx, []string{p.Topic})[0] }},
 		"DeleteListed":  {admin, func(s *Session) error { return s.DeleteListed(ctx, &Directory{}, []Deletion{{Name: p.Topic}})[0] }},
 		"AddPartitions": {admin, func(s *Session) error { return s.AddPartitions(ctx, p.Topic, 2, false) }},
