@@ -26,6 +26,10 @@ type PurgeRecord struct {
 	ErasuresCompleteSince time.Time `json:"erasures_complete_since,omitzero"`
 	// LastErasure is when the deployment's newest erasure was requested, of whatever stream.
 	LastErasure time.Time `json:"last_erasure,omitzero"`
+	// LastCopyErasure is when rows were last erased from another stream that an undelete had copied rows into.
+	LastCopyErasure time.Time `json:"last_copy_erasure,omitzero"`
+	// Deployment is the one whose positions the record has.
+	Deployment segment.UUID `json:"deployment"`
 }
 
 // ErasedRows is erased rows of a stream in one epoch.

@@ -2114,6 +2114,8 @@ components:
               restored: {type: boolean, description: An undelete had copied rows into the stream.}
         erasures_complete_since: {type: string, format: date-time, description: The list may lack rows that were erased until this time.}
         last_erasure: {type: string, format: date-time, description: When the deployment's newest erasure was requested.}
+        last_copy_erasure: {type: string, format: date-time, description: When rows were last erased from another stream that an undelete had copied rows into.}
+        deployment: {type: string, description: The ID of the deployment whose positions these are.}
     PrefixDeleted:
       type: object
       required: [prefix, streams, sample]

@@ -22,6 +22,8 @@ type purgeRecordOut struct {
 	Erased                []erasedRowsOut `json:"erased,omitempty"`
 	ErasuresCompleteSince time.Time       `json:"erasures_complete_since,omitzero"`
 	LastErasure           time.Time       `json:"last_erasure,omitzero"`
+	LastCopyErasure       time.Time       `json:"last_copy_erasure,omitzero"`
+	Deployment            segment.UUID    `json:"deployment"`
 }
 
 type erasedRowsOut struct {
@@ -45,7 +47,7 @@ func (s *server) findPurges(w http.ResponseWriter, r *http.Request) ([]purgeReco
 	}
 	out := make([]purgeRecordOut, len(records))
 	for i, p := range records {
-		out[i] = purgeRecordOut{p.Stream, Position(p.Before), p.CompleteSince, p.Created, nil, p.ErasuresCompleteSince, p.LastErasure}
+		out[i] = purgeRecordOut{p.Stream, Position(p.Before), p.CompleteSince, p.Created, nil, p.ErasuresCompleteSince, p.LastErasure, p.LastCopyErasure, p.Deployment}
 		for _, e := range p.Erased {
 			out[i].Erased = append(out[i].Erased, erasedRowsOut{e.Chain.Epoch, e.Chain.Shard, e.Seqs, e.Restored})
 		}

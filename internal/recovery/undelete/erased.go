@@ -8,6 +8,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
@@ -32,6 +33,12 @@ func (j *job) applyErasures(ctx context.Context, x *index, deployment *client.Cl
 	records, err := deployment.Purges(ctx, names)
 	if err != nil {
 		return j.withoutErasures(ctx, err)
+	}
+	if len(records) > 0 && records[0].Deployment != x.manifest.Deployment { // its positions name other rows
+		if !records[0].LastErasure.IsZero() {
+			j.warn("the snapshot is of another deployment, so this deployment's erasures do not apply to it; repeat them on the copy (see strandline receipts ls)")
+		}
+		return nil
 	}
 	var erased uint64
 	for page := range slices.Chunk(records, streamsPerCommit) {
@@ -96,9 +103,13 @@ func erasedEntries(r *client.PurgeRecord) (entries []erasure.Entry, _ error) {
 
 // hasErasedCopies reports whether rows were erased from a copy that an undelete made after the
 // snapshot. Their originals have other positions, so the snapshot's cannot be told from the rest.
-func (s *savedStream) hasErasedCopies(r *client.PurgeRecord) (bool, error) {
+func (s *savedStream) hasErasedCopies(r *client.PurgeRecord, m *backup.Manifest) (bool, error) {
+	var last segment.Pos // another deployment's positions cannot be compared
+	if r.Deployment == m.Deployment {
+		last = segment.Pos(s.Last)
+	}
 	entries, err := erasedEntries(r)
 	return slices.ContainsFunc(entries, func(e erasure.Entry) bool {
-		return e.Restored && segment.Pos(s.Last).Less(segment.Pos{Epoch: e.Chain.Epoch, Seq: e.Seqs.Last()})
+		return e.Restored && last.Less(segment.Pos{Epoch: e.Chain.Epoch, Seq: e.Seqs.Last()})
 	}), err
 }

@@ -54,13 +54,13 @@ func TestErasedRowsDoNotReturn(t *testing.T) {
 
 	must(s.http.Erase(s.ctx, client.EraseRequest{Stream: "log/a", Contains: []string{"bob"}}))
 	_, err := Stream(s.ctx, s.http, s.options("log/a", "third"))
-	s.wantError(err, ErrPurged, "new positions")
+	s.wantError(err, ErrErased, "new positions")
 
 	head := must(s.node.Direct.GetState(s.ctx, erasure.HeadKey))
 	dropped := must(json.Marshal(erasure.Head{Serial: 2, Dropped: time.Now()}))
 	must(s.node.Direct.UpdateState(s.ctx, catalog.StateChange{Key: head.Key, Value: dropped, Expect: head.Version}))
 	_, err = Topic(s.ctx, s.conn, s.http, s.options("orders", "third"))
-	s.wantError(err, ErrPurged, "remembers")
+	s.wantError(err, ErrErased, "remembers")
 }
 
 func TestOlderValueOfAnErasedKeyDoesNotReturn(t *testing.T) {
@@ -80,4 +80,27 @@ func TestOlderValueOfAnErasedKeyDoesNotReturn(t *testing.T) {
 	}
 	must(Topic(s.ctx, s.conn, s.http, s.options("prices", "copy")))
 	s.wantRecords("copy", "2 bob")
+}
+
+func TestRowErasedFromARenamedCopyDoesNotReturn(t *testing.T) {
+	s := newSite(t)
+	s.append("log", segment.Row{Time: 1, Payload: []byte("ann")}, segment.Row{Time: 1, Payload: []byte("bob")})
+	s.snapshot()
+	must(s.http.Delete(s.ctx, "log"))
+	must(Stream(s.ctx, s.http, s.options("log", "copy")))
+	must(s.http.Erase(s.ctx, client.EraseRequest{AllStreams: true, Contains: []string{"ann"}}))
+	_, err := Stream(s.ctx, s.http, s.options("log", ""))
+	s.wantError(err, ErrErased, "--include-purged")
+}
+
+func TestErasuresDoNotApplyToAnotherDeployment(t *testing.T) {
+	s := newSite(t)
+	rows := []segment.Row{{Time: 1, Payload: []byte("ann")}, {Time: 1, Payload: []byte("bob")}}
+	s.append("log", rows...)
+	s.snapshot()
+	other := startSite(t)
+	other.append("log", segment.Row{Time: 1, Payload: []byte("eve")})
+	must(other.http.Erase(s.ctx, client.EraseRequest{Stream: "log", Contains: []string{"eve"}}))
+	must(Stream(s.ctx, other.http, s.options("log", "copy")))
+	other.wantRows("copy", rows...)
 }

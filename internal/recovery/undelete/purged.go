@@ -37,7 +37,7 @@ func (j *job) findPurged(ctx context.Context, target *client.Client, m *backup.M
 	since := m.Began.Add(-clockSlack)
 	var forgotten []string
 	for i, r := range records {
-		erasedCopies, err := saved[i].hasErasedCopies(&r)
+		erasedCopies, err := saved[i].hasErasedCopies(&r, m)
 		if err != nil {
 			return nil, err
 		}
@@ -54,6 +54,8 @@ func (j *job) findPurged(ctx context.Context, target *client.Client, m *backup.M
 			refusals[r.Stream] = mayBeErased(r.Stream, "the deployment has erased more rows since the snapshot than it remembers")
 		case erasedCopies:
 			refusals[r.Stream] = mayBeErased(r.Stream, "rows were erased after an undelete had given them new positions")
+		case r.LastCopyErasure.After(since):
+			refusals[r.Stream] = mayBeErased(r.Stream, "rows were erased from a copy that an undelete had made, perhaps of this stream")
 		case r.Created.IsZero() || r.Created.After(m.Finished):
 			forgotten = append(forgotten, r.Stream)
 		}
@@ -89,7 +91,7 @@ func mayBePurged(name, why string) error {
 }
 
 func mayBeErased(name, why string) error {
-	return fmt.Errorf("%w: erased rows of %q could return, because %s; choose a later snapshot, or pass --include-purged and repeat those erasures on the copy", ErrPurged, name, why)
+	return fmt.Errorf("%w: erased rows of %q could return, because %s; choose a later snapshot, or pass --include-purged and repeat those erasures on the copy", ErrErased, name, why)
 }
 
 // beginsBefore reports whether the stream's first row precedes a position.

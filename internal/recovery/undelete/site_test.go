@@ -54,6 +54,10 @@ type site struct {
 
 func newSite(t *testing.T) *site {
 	t.Parallel()
+	return startSite(t)
+}
+
+func startSite(t *testing.T) *site {
 	ctx, stop := context.WithCancel(context.Background())
 	n := must(node.Open(ctx, node.Config{Dir: t.TempDir(), MaxConns: node.DefaultMaxConns, Logger: slog.New(slog.DiscardHandler)}, node.ModeCreate))
 	must(n.Bootstrap(ctx, 2))

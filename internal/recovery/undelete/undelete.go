@@ -19,6 +19,7 @@ var (
 	ErrNothingToRestore = errors.New("nothing to restore")
 	ErrPartition        = errors.New("the stream is a Kafka partition")
 	ErrPurged           = errors.New("refused because of a purge")
+	ErrErased           = errors.New("refused because of an erasure")
 )
 
 // Options describe one copy.

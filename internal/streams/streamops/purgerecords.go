@@ -2,7 +2,6 @@ package streamops
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -26,6 +25,10 @@ type PurgeRecord struct {
 	ErasuresCompleteSince time.Time
 	// LastErasure is when the deployment's newest erasure was requested.
 	LastErasure time.Time
+	// LastCopyErasure is when rows were last erased from another stream that an undelete had copied rows into.
+	LastCopyErasure time.Time
+	// Deployment is the one whose positions the record has.
+	Deployment segment.UUID
 }
 
 // Purges returns one record for each name, in order.
@@ -38,13 +41,17 @@ func (m *Manager) Purges(ctx context.Context, names []string) ([]PurgeRecord, er
 	if err != nil {
 		return nil, err
 	}
+	settings, err := m.cat.Settings(ctx)
+	if err != nil {
+		return nil, err
+	}
 	created := make(map[string]time.Time, len(streams))
 	for i := range streams {
 		created[streams[i].Name] = streams[i].Created.UTC()
 	}
 	records := make([]PurgeRecord, len(names))
 	for i, name := range names {
-		records[i] = PurgeRecord{Stream: name, Before: purges.Before(name), Created: created[name]}
+		records[i] = PurgeRecord{Stream: name, Before: purges.Before(name), Created: created[name], Deployment: settings.Deployment}
 		if dropped := purges.Dropped(name); dropped != 0 {
 			records[i].CompleteSince = time.Unix(0, int64(dropped)).UTC()
 		}
@@ -60,28 +67,55 @@ func (m *Manager) addErased(ctx context.Context, records []PurgeRecord) error {
 	if err != nil {
 		return err
 	}
+	byTag := map[erasure.Tag][]*PurgeRecord{}
+	for i := range records {
+		tag := erasure.TagOf(records[i].Stream)
+		byTag[tag] = append(byTag[tag], &records[i])
+	}
+	var copies copyErasures
 	for _, top := range epochs {
-		byShard := map[segment.Shard]map[erasure.Tag][]*PurgeRecord{}
-		for i := range records {
-			shard, tag := segment.ShardOf(records[i].Stream, top.Shards), erasure.TagOf(records[i].Stream)
-			if byShard[shard] == nil {
-				byShard[shard] = map[erasure.Tag][]*PurgeRecord{}
-			}
-			byShard[shard][tag] = append(byShard[shard][tag], &records[i])
-		}
-		for _, shard := range slices.Sorted(maps.Keys(byShard)) {
+		for shard := range segment.Shard(top.Shards) {
 			entries, err := erasure.Entries(ctx, m.state, segment.Chain{Epoch: top.Epoch, Shard: shard})
 			if err != nil {
 				return err
 			}
 			for _, e := range entries {
-				for _, r := range byShard[shard][e.Stream] {
+				copies.add(&e)
+				for _, r := range byTag[e.Stream] {
 					r.Erased = append(r.Erased, e)
 				}
 			}
 		}
 	}
+	for i := range records {
+		records[i].LastCopyErasure = copies.lastOutside(erasure.TagOf(records[i].Stream))
+	}
 	return nil
+}
+
+// copyErasures has the times of the newest erasures in two streams that an undelete had copied rows into.
+type copyErasures struct {
+	stream            erasure.Tag
+	newest, elsewhere time.Time
+}
+
+func (c *copyErasures) add(e *erasure.Entry) {
+	if !e.Restored {
+		return
+	}
+	switch {
+	case e.At.After(c.newest):
+		c.stream, c.newest, c.elsewhere = e.Stream, e.At, c.lastOutside(e.Stream)
+	case e.Stream != c.stream && e.At.After(c.elsewhere):
+		c.elsewhere = e.At
+	}
+}
+
+func (c *copyErasures) lastOutside(stream erasure.Tag) time.Time {
+	if stream == c.stream {
+		return c.elsewhere
+	}
+	return c.newest
 }
 
 // addErasureTimes follows addErased, so that it covers a page that was dropped in between.
