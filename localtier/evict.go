@@ -33,7 +33,7 @@ func (w *Writer) evictLoop(ctx context.Context) {
 	cfg := &w.opts.Config
 	every := min(cfg.Housekeeping, pressureLook)
 	if cfg.HydrateAll {
-		every = cfg.Housekeeping // each pass lists the streams
+		every = min(cfg.Housekeeping, DefaultHousekeeping) // each pass lists the streams, but a purge has a deadline
 	}
 	done := map[segment.Shard]evictState{}
 	poll := wakeup.Poll{Every: every, Logger: w.opts.Logger, Warning: "cannot remove local copies of deleted slots; retrying"}

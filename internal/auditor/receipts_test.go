@@ -492,3 +492,26 @@ func (c *steppedCatalog) Now(ctx context.Context) (time.Time, error) {
 	now, err := c.Catalog.Now(ctx)
 	return now.Add(c.ahead), err
 }
+
+func TestReceiptWaitsForRunningWriters(t *testing.T) {
+	t.Parallel()
+	x := newReceiptTier(audittest.NewReplicated(t, true))
+	_, err := x.DB.SetReadGrace(x.Ctx(), time.Second)
+	x.Must(err)
+	x.Clock.Advance(threeGraces) // the earlier grace applies until it has passed
+	slot := x.write(packedRow, "secret", "other")
+	id, checksWithoutSlot := x.erase("secret", 1), 0
+	for range 30 {
+		if x.audit(id, 0).State == erased.Complete {
+			break
+		}
+		if !slices.Contains(x.copies(), slot) {
+			checksWithoutSlot++
+		}
+		x.Clock.Advance(time.Second)
+	}
+	// The checks are a second apart, and a writer polls every 5 seconds.
+	if r := x.receipt(id); r.State != erased.Complete || checksWithoutSlot < 5 {
+		t.Errorf("after %d checks without the slot: %+v", checksWithoutSlot, r)
+	}
+}

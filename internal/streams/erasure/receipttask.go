@@ -23,6 +23,8 @@ type Task struct {
 	Receipt
 	// Rewritten is when its rewrite was first seen to be finished.
 	Rewritten time.Time
+	// SlotsDeleted is when its slots were first seen to be deleted. Only a short read grace needs it.
+	SlotsDeleted time.Time
 	// MirrorKeys are the keys that it waits for, once KeysListed is set.
 	MirrorKeys []string
 	KeysListed bool
@@ -49,9 +51,10 @@ type chainScope struct {
 // progress is the record that exists while a receipt is pending.
 type progress struct {
 	scope
-	Rewritten  time.Time `json:"rewritten_at,omitzero"`
-	MirrorKeys []string  `json:"mirror_keys,omitempty"`
-	KeysListed bool      `json:"keys_listed,omitempty"`
+	Rewritten    time.Time `json:"rewritten_at,omitzero"`
+	SlotsDeleted time.Time `json:"slots_deleted_at,omitzero"`
+	MirrorKeys   []string  `json:"mirror_keys,omitempty"`
+	KeysListed   bool      `json:"keys_listed,omitempty"`
 }
 
 // Tasks returns the next pending receipts, by ID. Only an empty page ends the listing.
@@ -102,6 +105,7 @@ func loadTasks(ctx context.Context, state catalog.StateStore, ids ...string) ([]
 			return nil, err
 		}
 		t.scope, t.Rewritten, t.MirrorKeys, t.KeysListed = p.scope, p.Rewritten, p.MirrorKeys, p.KeysListed
+		t.SlotsDeleted = p.SlotsDeleted
 		tasks = append(tasks, t)
 	}
 	return tasks, nil
@@ -174,7 +178,7 @@ func (t *Task) unreadable(ctx context.Context, state catalog.StateStore, key str
 // setWork resets the progress, and returns the changes of the targets. w must include the earlier work.
 func (t *Task) setWork(w *Work) []catalog.StateChange {
 	t.State, t.Accepted, t.Buckets, t.Caveats = Pending, false, nil, nil
-	t.Checked, t.Completed = time.Time{}, time.Time{}
+	t.Checked, t.Completed, t.SlotsDeleted = time.Time{}, time.Time{}, time.Time{}
 	t.Reasons = []Reason{{ReasonUnchecked, "no auditor has checked the buckets yet"}}
 	t.Rewritten, t.MirrorKeys, t.KeysListed = time.Time{}, nil, false
 
@@ -204,7 +208,7 @@ func (t *Task) Save() ([]catalog.StateChange, error) {
 	if t.State == Complete {
 		return append(changes, t.deleteProgress()...), nil
 	}
-	value, err := json.Marshal(progress{t.scope, t.Rewritten, t.MirrorKeys, t.KeysListed})
+	value, err := json.Marshal(progress{t.scope, t.Rewritten, t.SlotsDeleted, t.MirrorKeys, t.KeysListed})
 	if err != nil {
 		return nil, fmt.Errorf("encode the progress of receipt %s: %w", t.ID, err)
 	}

@@ -34,6 +34,9 @@ const (
 // maxReasonsPerCode keeps a receipt small, however many objects or buckets are in its way.
 const maxReasonsPerCode = 8
 
+// evictionTime is how long a running writer may keep its copy of a condemned slot. It checks every 5 seconds.
+const evictionTime = 8 * time.Second
+
 // receiptCheck is one receipt during one check.
 type receiptCheck struct {
 	erasure.Task
@@ -80,7 +83,7 @@ func (c *receiptCheck) has(code string) bool {
 func (c *receiptCheck) unchanged() bool {
 	was := c.stored
 	sameResult := slices.Equal(c.Reasons, was.Reasons) && c.Accepted == was.Accepted
-	sameProgress := c.Rewritten.Equal(was.Rewritten) && c.KeysListed == was.KeysListed
+	sameProgress := c.Rewritten.Equal(was.Rewritten) && c.SlotsDeleted.Equal(was.SlotsDeleted) && c.KeysListed == was.KeysListed
 	return !was.Checked.IsZero() && sameResult && sameProgress
 }
 
@@ -108,6 +111,7 @@ func (b *receiptBatch) run(ctx context.Context, maySearch bool) error {
 	}
 	var searched []*receiptCheck
 	for _, c := range b.checks {
+		b.waitForWriters(c)
 		if maySearch && b.needsSearch(c) {
 			searched = append(searched, c)
 		} else {
@@ -342,6 +346,23 @@ func (b *receiptBatch) checkSlots(ctx context.Context) error {
 		}
 	}
 	return b.host.ExpireSlots(ctx, stored, true)
+}
+
+// waitForWriters gives running writers their evictionTime. A slot is deleted one read grace after it
+// was condemned, so only a shorter grace leaves anything to wait for.
+func (b *receiptBatch) waitForWriters(c *receiptCheck) {
+	remaining, now := evictionTime-b.readGrace(), b.timing.Now
+	slotsDeleted := !c.has(reasonSlots) && !c.has(reasonNotDeleted)
+	if remaining <= 0 || len(c.targets) == 0 || !slotsDeleted {
+		c.SlotsDeleted = time.Time{}
+		return
+	}
+	if c.SlotsDeleted.IsZero() || c.SlotsDeleted.After(now) {
+		c.SlotsDeleted = now
+	}
+	if now.Before(c.SlotsDeleted.Add(remaining)) {
+		c.wait(reasonSlots, "running writers need a few seconds to delete their copies of its slots")
+	}
 }
 
 func (b *receiptBatch) checkKept(ctx context.Context) error {
