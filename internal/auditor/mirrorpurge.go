@@ -64,8 +64,14 @@ func (p *purge) awaitedKeys(ctx context.Context) (map[string][]mirrortable.KeyID
 	return waits, nil
 }
 
-// storedKeys returns the mirror keys that the bucket has.
-func (a *Auditor) storedKeys(ctx context.Context) (ids []mirrortable.KeyID, err error) {
+// storedKeys returns the bucket's mirror keys that can have encrypted a row. A restore's placeholder
+// stays for the orphan grace, which is longer than a purge may take.
+func (a *Auditor) storedKeys(ctx context.Context) ([]mirrortable.KeyID, error) {
+	ids, err := a.listKeys(ctx)
+	return slices.DeleteFunc(ids, func(id mirrortable.KeyID) bool { return id == mirror.PlaceholderKey() }), err
+}
+
+func (a *Auditor) listKeys(ctx context.Context) (ids []mirrortable.KeyID, err error) {
 	if a.Catalog.Mirror().Known() != mirrortable.Unused {
 		return mirror.StoredKeys(ctx, a.Classes)
 	}

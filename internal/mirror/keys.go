@@ -32,6 +32,9 @@ type Key struct {
 	aead cipher.AEAD
 }
 
+// PlaceholderKey is the ID of the key that a restore stores to reserve offsets. It encrypts nothing.
+func PlaceholderKey() mirrortable.KeyID { return mirrortable.KeyID([]byte("restored backup.")) }
+
 // KeyObject returns the name of a key's object.
 func KeyObject(id mirrortable.KeyID) string { return KeyPrefix + id.String() }
 

@@ -16,7 +16,7 @@ import (
 // receiptClockSlack covers the difference between the clocks of the catalog and of the backup.
 const receiptClockSlack = time.Minute
 
-// eraseAgain completes the erasures that the rebuild has kept (I17). Their rows are hidden already,
+// eraseAgain completes the erasures and purges that the rebuild has kept (I17). Their rows are hidden already,
 // but the snapshot may have put their bytes back into the bucket. It can be repeated.
 func (r *restore) eraseAgain(ctx context.Context) error {
 	hasErasures := false
@@ -45,13 +45,14 @@ func (r *restore) eraseAgain(ctx context.Context) error {
 		return r.reopenErasures(ctx, journal.New(cat, r.target.Classes).Catalog())
 	})
 	if err != nil {
-		return fmt.Errorf("apply the erasures again: %w; run the same command again before you start the deployment", err)
+		return fmt.Errorf("apply the erasures and purges again: %w; run the same command again before you start the deployment", err)
 	}
 	return nil
 }
 
 func (r *restore) reopenErasures(ctx context.Context, cat catalog.Catalog) error {
-	if _, err := streamops.New(cat, r.target.Classes, nil).EraseAgain(ctx); err != nil {
+	streams := streamops.New(cat, r.target.Classes, nil)
+	if _, err := streams.EraseAgain(ctx); err != nil {
 		return err
 	}
 	head, err := erasure.LoadHead(ctx, cat)
@@ -59,15 +60,22 @@ func (r *restore) reopenErasures(ctx context.Context, cat catalog.Catalog) error
 		return err
 	}
 	since, reopened := r.record.Snapshot.Began.Add(-receiptClockSlack), 0
+	deleted, err := findReturnedDeletes(ctx, cat, since)
+	if err != nil {
+		return err
+	}
 	err = journal.Batch(ctx, func(ctx context.Context) (err error) {
-		reopened, err = erasure.Reopen(ctx, cat, since, head.Serial)
+		if err := streams.SchedulePurges(ctx, deleted.purged); err != nil {
+			return err
+		}
+		reopened, err = erasure.Reopen(ctx, cat, since, head.Serial, &deleted.work)
 		return err
 	})
 	if err != nil {
 		return err
 	}
 	if reopened > 0 {
-		r.result.Notes = append(r.result.Notes, fmt.Sprintf("Erased rows stay hidden, but the snapshot may have their bytes. Until an auditor has removed those, "+
+		r.result.Notes = append(r.result.Notes, fmt.Sprintf("Erased and purged rows stay hidden, but the snapshot may have their bytes. Until an auditor has removed those, "+
 			"strandline receipts ls shows %s as pending again.", printable.Count(reopened, "receipt")))
 	}
 	if head.Dropped.After(since) {

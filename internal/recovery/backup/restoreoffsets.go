@@ -7,11 +7,10 @@ import (
 
 	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/segment"
 )
 
 // unusedMirrorKey names a mirror key that encrypts nothing. The auditor deletes it after the rebuild.
-func unusedMirrorKey() string { return mirror.KeyObject(segment.UUID([]byte("restored backup."))) }
+func unusedMirrorKey() string { return mirror.KeyObject(mirror.PlaceholderKey()) }
 
 // ReserveOffsets makes every partition skip 2^32 offsets in the next rebuild, even if that is repeated.
 // A mirror key without a proof means that acknowledged records may be missing from the bucket.

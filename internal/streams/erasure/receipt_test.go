@@ -119,7 +119,7 @@ func TestReopenCoversEveryEntry(t *testing.T) {
 	snapshot := time.Now()
 	r := s.erase("new", 1, Work{Serial: 2})
 	s.complete()
-	n, err := Reopen(t.Context(), s, snapshot, 3)
+	n, err := Reopen(t.Context(), s, snapshot, 3, &Work{})
 	task, w := s.onlyTask()
 	if n != 1 || err != nil || task.ID != r.ID || !task.Completed.IsZero() || !w.All || w.Serial != 3 {
 		t.Errorf("reopened %d, %v: %+v with %+v", n, err, task, w)

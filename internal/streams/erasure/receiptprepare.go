@@ -167,10 +167,11 @@ func PreparePrune(ctx context.Context, state catalog.StateStore) ([]catalog.Stat
 
 func (r *Receipt) prunable() bool { return r.State == Complete || r.Accepted }
 
-// Reopen follows a restore, which can put erased rows back into the buckets. It makes the erasures
-// that completed after a time pending again, and returns their number. Pending erasures lose their
-// progress. Both then cover every entry up to serial. Call it inside a journal batch.
-func Reopen(ctx context.Context, cat catalog.Catalog, completedAfter time.Time, serial uint64) (int, error) {
+// Reopen follows a restore, which can put erased and purged rows back into the buckets. It makes the
+// receipts that completed after a time pending again, and returns their number. Pending ones lose their
+// progress. A complete receipt has no targets left, so all of them then cover deleted, and an erasure
+// also covers every entry up to serial. Call it inside a journal batch.
+func Reopen(ctx context.Context, cat catalog.Catalog, completedAfter time.Time, serial uint64, deleted *Work) (int, error) {
 	all, err := Receipts(ctx, cat)
 	if err != nil {
 		return 0, err
@@ -183,18 +184,22 @@ func Reopen(ctx context.Context, cat catalog.Catalog, completedAfter time.Time, 
 	if err != nil {
 		return 0, err
 	}
-	w := Work{Serial: serial, All: true}
+	erased := deleted.union(&Work{Serial: serial, All: true})
 	for i := range chains {
-		raise(&w.Through, chains[i].Chain, max(chains[i].NextSeq, 1)-1)
+		raise(&erased.Through, chains[i].Chain, max(chains[i].NextSeq, 1)-1)
 	}
 	reopened := 0
 	for i := range all {
 		r := &all[i]
 		completedEarlier := r.State == Complete && !r.Completed.After(completedAfter)
-		if r.Kind != KindErase || completedEarlier {
+		if completedEarlier {
 			continue
 		}
-		if err := statetable.Retry(ctx, func() error { return reopenReceipt(ctx, cat, r.ID, &w, deadline) }); err != nil {
+		w := deleted
+		if r.Kind == KindErase {
+			w = &erased
+		}
+		if err := statetable.Retry(ctx, func() error { return reopenReceipt(ctx, cat, r.ID, w, deadline) }); err != nil {
 			return reopened, fmt.Errorf("reopen receipt %s: %w", r.ID, err)
 		}
 		if r.State == Complete {
