@@ -24,7 +24,8 @@ type EraseRequest struct {
 	Stream, Topic, Prefix string
 	AllStreams            bool
 
-	// Where has the values of each dotted path in a JSON payload. "42" matches that string and that number.
+	// Where has the values of each dotted path in a JSON payload. "42" matches that string and that number,
+	// and so does that value inside JSON's quotes.
 	Where map[string][]string
 	// Contains has texts to find in any case, in the payload, key, headers and transaction ID.
 	Contains []string
@@ -57,6 +58,14 @@ type Erased struct {
 	Superseded uint64 `json:"superseded"`
 	// Streams have any of those rows.
 	Streams int `json:"streams"`
+	// SelectedStreams were searched.
+	SelectedStreams int `json:"selected_streams"`
+	// LimitedTo has the prefixes that were searched, if the token covers only a part of the selection.
+	LimitedTo []string `json:"limited_to,omitempty"`
+	// MissingFields are paths of Where that no searched row has.
+	MissingFields []string `json:"missing_fields,omitempty"`
+	// Refusal is set in a dry run if deletion protection would refuse the erasure.
+	Refusal string `json:"refusal,omitempty"`
 	// Searched counts the rows that were read.
 	Searched uint64 `json:"searched"`
 	// Unchecked counts the rows that could not be read or parsed. The sample has up to 100 ranges.

@@ -38,6 +38,10 @@ type Erased struct {
 	streamops.Findings
 	// Selected counts the streams that were searched.
 	Selected int
+	// LimitedTo has the searched prefixes, if the token covers only a part of Prefix.
+	LimitedTo []string
+	// Refusal is set in a dry run if deletion protection would refuse the erasure.
+	Refusal string
 	// Receipt is zero in a dry run.
 	Receipt erasure.Receipt
 }
@@ -53,7 +57,7 @@ func (s *Session) Erase(ctx context.Context, q Erase) (Erased, error) {
 	if err := e.run(ctx); err != nil {
 		return Erased{}, err
 	}
-	out := Erased{Findings: e.found.Findings, Selected: e.found.Selected}
+	out := Erased{Findings: e.found.Findings, Selected: e.found.Selected, LimitedTo: e.limitedTo, Refusal: e.refusal}
 	if q.DryRun {
 		return out, nil
 	}
@@ -75,6 +79,9 @@ type erasing struct {
 	named []string
 	// toCheck stands for all of q.Positions in the checks against the stream's history.
 	toCheck []Position
+	// These are for Erased.
+	limitedTo []string
+	refusal   string
 
 	found  *streamops.Found
 	commit streamops.ErasureCommit

@@ -69,7 +69,12 @@ func (e *erasing) check(ctx context.Context) error {
 		return err
 	}
 	e.commit.Request = e.NewReceipt(erasure.KindErase, q.Reference, selection)
-	return e.checkUnprotected(ctx)
+	err = e.checkUnprotected(ctx)
+	if q.DryRun && errors.Is(err, streamops.ErrProtected) {
+		e.refusal = err.Error()
+		return nil
+	}
+	return err
 }
 
 func (e *erasing) checkUnprotected(ctx context.Context) error {
@@ -85,6 +90,9 @@ func (e *erasing) selectPrefix(rights access.Rights) error {
 	}
 	if e.search.Prefixes = rights.Streams.Within(*e.q.Prefix); len(e.search.Prefixes) == 0 {
 		return e.CheckStream(rights, access.Admin, *e.q.Prefix)
+	}
+	if !rights.Streams.Has(*e.q.Prefix) {
+		e.limitedTo = e.search.Prefixes
 	}
 	return nil
 }
@@ -113,7 +121,7 @@ func (e *erasing) selectStream(rights access.Rights) error {
 
 // invalidPosition does not quote the text, which may be a value that was meant for another field.
 func invalidPosition(index int, advice string) error {
-	return fmt.Errorf("%w: position %d of the request is invalid: %s", ErrInvalid, index+1, advice)
+	return fmt.Errorf("%w: entry %d in the list of positions is invalid: %s", ErrInvalid, index+1, advice)
 }
 
 // noteForCheck keeps the last position of each epoch, term and form. If that is in the history, so are the earlier ones.

@@ -97,6 +97,8 @@ func (s *Session) requester() string {
 		return "token " + token.Name()
 	case s.IsPrincipal():
 		return loggedName(s.caller.Principal.Name)
+	case s.caller.LocalUser != "":
+		return journal.LocalUserPrefix + loggedName(s.caller.LocalUser)
 	}
 	return s.opts.LocalUser
 }

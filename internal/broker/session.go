@@ -31,6 +31,8 @@ type Caller struct {
 	Forwarding Forwarding
 	// OnBehalfOf names the original caller of an append that a writer forwards with its own token.
 	OnBehalfOf string
+	// LocalUser is the account that a command reports for itself. It counts only without a token.
+	LocalUser string
 	// Charged means that the request's rows were already admitted against the token's append rate.
 	Charged bool
 	// These identify the request in an owner's logs and traces. All are optional.

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,6 +18,7 @@ import (
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -39,7 +43,7 @@ func (a *deleteCommands) eraseCommand() *cobra.Command {
 			if len(args) > 0 { // not quoted, because it may be part of a value
 				return usage("erase takes only flags; quote a value that has spaces, and repeat a flag for each value")
 			}
-			return nil
+			return f.checkEmpty()
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			defer a.limitBatchMemory()()
@@ -57,6 +61,10 @@ func (a *deleteCommands) eraseCommand() *cobra.Command {
 }
 
 func (a *deleteCommands) erase(ctx context.Context, tg target, r client.EraseRequest, yes bool) error {
+	// Standard input may have had the values, so the answer then comes from the terminal that shows the question.
+	if terminal, ok := a.err.(io.Reader); ok && isTerminal(a.err) && !isTerminal(a.in) {
+		a.in = terminal
+	}
 	if !r.DryRun && !yes && a.interactive() {
 		preview := r
 		preview.DryRun = true
@@ -64,7 +72,11 @@ func (a *deleteCommands) erase(ctx context.Context, tg target, r client.EraseReq
 		if err != nil {
 			return err
 		}
-		if err := a.askToDelete(ctx, uncheckedText(&found)+missingRowsText(&found)+"Found "+matchText(&found)+"\n"); err != nil {
+		if found.Refusal != "" {
+			return errors.New(found.Refusal)
+		}
+		a.warnOfErasure(&r, &found)
+		if err := a.askToDelete(ctx, "Found "+matchText(&found)+"\n"); err != nil {
 			return err
 		}
 	}
@@ -75,7 +87,7 @@ func (a *deleteCommands) erase(ctx context.Context, tg target, r client.EraseReq
 	if err := printResult(a.app, done, erasedText(&done)); err != nil {
 		return err
 	}
-	fmt.Fprint(a.err, missingRowsText(&done), uncheckedText(&done))
+	a.warnOfErasure(&r, &done)
 	if done.Unchecked > 0 {
 		return &exitError{code: exitDamage}
 	}
@@ -98,10 +110,56 @@ func (a *deleteCommands) runErasure(ctx context.Context, tg target, r client.Era
 			return err
 		},
 	})
-	if err != nil && r.Stream != "" {
-		return done, explainMissing(r.Stream, err)
+	if err != nil {
+		return done, explainErasure(&r, err)
 	}
-	return done, err
+	return done, nil
+}
+
+// explainErasure words a refusal alike, whether it comes from a writer or from this process.
+func explainErasure(r *client.EraseRequest, err error) error {
+	if r.Stream != "" && broker.IsAny(err, catalog.ErrNotFound, client.ErrNoStream) && !stillApplies(err) {
+		return fmt.Errorf("%w, or use --topic for a Kafka topic", explainMissing(r.Stream, err))
+	}
+	text := err.Error()
+	if p, ok := errors.AsType[*client.Problem](err); ok && p.Status == http.StatusBadRequest {
+		text = p.Detail
+	}
+	for _, kind := range []error{broker.ErrInvalid, streamops.ErrInvalid} {
+		if reason, ok := strings.CutPrefix(text, kind.Error()+": "); ok {
+			return &refusedErasureError{reason: reason, cause: err}
+		}
+	}
+	return err
+}
+
+// refusedErasureError prints only the reason of its cause.
+type refusedErasureError struct {
+	reason string
+	cause  error
+}
+
+func (e *refusedErasureError) Error() string { return e.reason }
+func (e *refusedErasureError) Unwrap() error { return e.cause }
+
+// warnOfErasure reports why rows may have been missed. It quotes no value.
+func (a *deleteCommands) warnOfErasure(r *client.EraseRequest, e *client.Erased) {
+	if e.Refusal != "" {
+		a.warnf("the erasure would be refused: %s", e.Refusal)
+	}
+	if e.SelectedStreams == 0 && r.Prefix != "" {
+		a.warnf("no stream has the prefix %q; see strandline streams", r.Prefix)
+	}
+	for _, path := range e.MissingFields {
+		a.warnf("no searched row has the field %q; check its spelling and case", path)
+	}
+	for _, values := range r.Where {
+		if e.Rows == 0 && slices.ContainsFunc(values, func(v string) bool { return strings.HasPrefix(v, "=") }) {
+			a.warnf("a value of --where starts with =; write PATH=VALUE with one equals sign")
+			break
+		}
+	}
+	fmt.Fprint(a.err, missingRowsText(e), uncheckedText(e))
 }
 
 func rowCount(n uint64) string { return printable.Count(int(n), "row") }
@@ -110,6 +168,12 @@ func matchText(e *client.Erased) string {
 	text := fmt.Sprintf("%s in %s, of %s searched.", rowCount(e.Rows), printable.Count(e.Streams, "stream"), rowCount(e.Searched))
 	if e.Superseded > 0 {
 		text += fmt.Sprintf(" Also %s of the same compacted keys.", printable.Count(int(e.Superseded), "older value"))
+	}
+	if e.Rows+e.Superseded == 0 {
+		text += " No row matched."
+	}
+	if len(e.LimitedTo) > 0 {
+		text += fmt.Sprintf("\nThe token's streams limited the search to the prefixes %q. To search all, use a token without limits.", e.LimitedTo)
 	}
 	return text
 }
@@ -125,7 +189,11 @@ func erasedText(e *client.Erased) string {
 	if e.State == "complete" {
 		return text + " is complete."
 	}
-	return fmt.Sprintf("%s is pending. A running auditor removes the bytes by %s.\nSee strandline receipts show %s", text, e.Deadline.UTC().Format(time.RFC3339), e.Receipt)
+	work := "removes the bytes"
+	if e.ReceiptRows+e.Superseded == 0 {
+		work = "completes it"
+	}
+	return fmt.Sprintf("%s is pending. A running auditor %s by %s.\nSee strandline receipts show %s", text, work, e.Deadline.UTC().Format(time.RFC3339), e.Receipt)
 }
 
 func missingRowsText(e *client.Erased) string {

@@ -17,4 +17,26 @@ func TestEraseShowsTheCountAndAsks(t *testing.T) {
 	cli(t, "2\r\n3\r\n", words("erase --prefix e/ --where-file id=- --dry-run")...).want(t, exitDamage, "Would erase 2 rows", "not valid JSON")
 	onTerminal(t, "y\n", words("erase --stream e/1 --where id=2")...).want(t, exitOK, "Erased 1 row", "strandline receipts show")
 	cli(t, "", words("cat e/1")...).wantOut(t, `{"id":1} {"id":3}`)
+
+	piped := words("erase --stream e/1 --where-file id=-")
+	pipedOnTerminal(t, strings.NewReader(`"3"`), "n\n", piped...).want(t, exitUsage, "Found 1 row", "[y/N]")
+	pipedOnTerminal(t, strings.NewReader(`"3"`), "y\n", piped...).want(t, exitOK, "[y/N]", "Erased 1 row")
+
+	for line, text := range map[string]string{
+		"--stream e/1 --where ID=1": `the field "ID"`, "--stream e/1 --where id==1": "one equals sign", "--prefix nope/ --contains x": `the prefix "nope/"`,
+	} {
+		cli(t, "", words("erase --dry-run "+line)...).want(t, exitOK, "No row matched", text)
+	}
+	cli(t, "", words("erase --stream none --contains x")...).want(t, exitFailed, "--topic")
+	if got := cli(t, "", words("erase --stream e/1 --key 1")...); !strings.HasPrefix(got.err, "strandline: only the records") {
+		t.Errorf("--key on a plain stream: %s", got.err)
+	}
+
+	cli(t, "", words("retention protect e/")...).want(t, exitOK)
+	cli(t, "", words("erase --stream e/1 --where id=1 --dry-run")...).want(t, exitOK, "Would erase 1 row", "would be refused")
+	got := onTerminal(t, "y\n", words("erase --stream e/1 --where id=1")...)
+	got.want(t, exitFailed, "deletion protection")
+	if strings.Contains(got.out, "[y/N]") {
+		t.Errorf("it asked despite the protection: %s", got.out)
+	}
 }

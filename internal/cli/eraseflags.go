@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -33,7 +34,7 @@ func (f *eraseFlags) register(flags *pflag.FlagSet) {
 	flags.StringVar(&f.topic, "topic", "", "search every partition of this Kafka topic")
 	f.values = map[string]*[]string{}
 	for _, flag := range [][2]string{
-		{"where", "match a JSON field, as `PATH=VALUE` with a dotted path; 42 matches the number and the string"},
+		{"where", "match a JSON field, as `PATH=VALUE` with a dotted path; 42 matches the number and the string, also if written in JSON's quotes"},
 		{"where-file", "like --where with each line of a file, as `PATH=FILE`"},
 		{"contains", "match this `TEXT` in any case, in the payload, key, headers or transaction ID"},
 		{"contains-file", "like --contains with each line of this `FILE`"},
@@ -48,6 +49,16 @@ func (f *eraseFlags) register(flags *pflag.FlagSet) {
 	flags.StringVar(&f.reference, "reference", "", "store this text in the receipt, such as a ticket number; use no personal data")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "count the rows and delete nothing")
 	flags.BoolVar(&f.yes, "yes", false, "do not ask on a terminal")
+}
+
+// checkEmpty runs before the review of the flags, which would only warn.
+func (f *eraseFlags) checkEmpty() error {
+	for _, flag := range slices.Sorted(maps.Keys(f.values)) {
+		if slices.Contains(*f.values[flag], "") {
+			return usage("a value of --%s is empty; check the variable that it came from", flag)
+		}
+	}
+	return nil
 }
 
 // request takes the selection and the values only from the command line, so that no setting widens an erasure.
@@ -111,9 +122,6 @@ func (v *valueReader) fill(r *client.EraseRequest) (err error) {
 
 func (v *valueReader) list(flag string) ([]string, error) {
 	values := slices.Clone(v.given[flag])
-	if slices.Contains(values, "") {
-		return nil, usage("a value of --%s is empty; check the variable that it came from", flag)
-	}
 	for _, name := range v.given[flag+"-file"] {
 		lines, err := v.readFile(flag, name)
 		if err != nil {

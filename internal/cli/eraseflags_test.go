@@ -47,5 +47,8 @@ func TestEraseRefusesUnclearCommands(t *testing.T) {
 		if strings.Contains(got.err, "Jos") {
 			t.Errorf("the error quotes a value: %s", got.err)
 		}
+		if flag == "--contains" && strings.Contains(got.err, "warning") {
+			t.Errorf("the error is also a warning: %s", got.err)
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -114,8 +115,9 @@ func (a *deleteCommands) receiptsShow() *cobra.Command {
 }
 
 func (a *deleteCommands) printReceiptLines(all []client.Receipt) error {
+	lines := json.NewEncoder(a.jsonOut())
 	for i := range all {
-		if err := a.printJSON(&all[i]); err != nil {
+		if err := lines.Encode(&all[i]); err != nil {
 			return err
 		}
 	}
@@ -123,10 +125,14 @@ func (a *deleteCommands) printReceiptLines(all []client.Receipt) error {
 }
 
 func receiptState(r *client.Receipt) string {
+	state := r.State
 	if r.Overdue {
-		return r.State + ", overdue"
+		state += ", overdue"
 	}
-	return r.State
+	if r.Unchecked > 0 {
+		state += ", " + rowCount(r.Unchecked) + " unchecked"
+	}
+	return state
 }
 
 func receiptRows(r *client.Receipt) string {
@@ -184,7 +190,7 @@ func receiptFields(r *client.Receipt) (lines [][]string) {
 		add("Superseded", countOf(r.Superseded, "older value")+" of compacted keys, erased too")
 	}
 	if r.Unchecked > 0 {
-		add("Unchecked", countOf(r.Unchecked, "row")+" could not be read or parsed, and may match")
+		add("Unchecked", countOf(r.Unchecked, "row")+" could not be read or parsed at the time of the request, and may match")
 	}
 	addTime("Deadline", r.Deadline)
 	add("State", receiptState(r))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/harness/browsertest"
+	"github.com/strandline/strandline/internal/recovery/journal"
 )
 
 func showReceipt(t *testing.T, idOrReference string, where ...string) (r client.Receipt) {
@@ -41,6 +42,9 @@ func TestReceiptsOfPurges(t *testing.T) {
 			if !strings.Contains(done.out, r.ID) || r.Rows != rows || r.RowsEstimated || showReceipt(t, r.ID, where...).Reference != reference {
 				t.Errorf("%s printed %q, and has the receipt %+v; want %d rows", command, done.out, r, rows)
 			}
+			if name == "direct" && r.RequestedBy != journal.LocalUser() {
+				t.Errorf("%s was requested by %q", command, r.RequestedBy)
+			}
 		}
 		run("receipts show rm_"+name).want(t, exitOK, "3 in 1 stream", "pending", "Not covered", "--keep", "stopped writers")
 		run("receipts ls --state pending").want(t, exitOK, "topic-delete", "rm_"+name)
@@ -48,6 +52,15 @@ func TestReceiptsOfPurges(t *testing.T) {
 		run("receipts show T-1").want(t, exitFailed, "no receipt")
 	}
 	cli(t, "", "status", "--dir", dir).want(t, exitOK, "8 receipts pending")
+	cli(t, "", "events", "--dir", dir).want(t, exitOK, "deleted with a purge by local user")
+
+	cli(t, "text\n", "append", "bad", "--server", up.url).want(t, exitOK)
+	cli(t, "", "rm", "direct-old", "--purge", "--reference", "T-2", "--dir", dir).want(t, exitOK)
+	cli(t, "", "erase", "--stream", "bad", "--where", "id=1", "--reference", "T-2", "--dir", dir).want(t, exitDamage, "completes it")
+	if got := cli(t, "", "receipts", "show", "T-2", "--json", "--dir", dir).out; strings.Count(got, "\n") != 2 || strings.Count(got, `"requested_by":"local user `) != 2 {
+		t.Errorf("want two lines that name the user: %s", got)
+	}
+	cli(t, "", "receipts", "ls", "--dir", dir).want(t, exitOK, "1 row unchecked")
 }
 
 func TestConsoleListsReceipts(t *testing.T) {

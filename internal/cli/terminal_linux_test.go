@@ -13,6 +13,12 @@ import (
 // onTerminal runs a command on a pseudo-terminal, where typed is already entered.
 func onTerminal(t *testing.T, typed string, args ...string) result {
 	t.Helper()
+	return pipedOnTerminal(t, nil, typed, args...)
+}
+
+// pipedOnTerminal is onTerminal with another standard input, unless in is nil.
+func pipedOnTerminal(t *testing.T, in io.Reader, typed string, args ...string) result {
+	t.Helper()
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -34,7 +40,10 @@ func onTerminal(t *testing.T, typed string, args ...string) result {
 	}()
 	_, err = master.WriteString(typed)
 	must(err)
-	code := run(t.Context(), args, streams{in: terminal, out: terminal, err: terminal})
+	if in == nil {
+		in = terminal
+	}
+	code := run(t.Context(), args, streams{in: in, out: terminal, err: terminal})
 	must(terminal.Close())
 	text := <-printed
 	rest, _ := io.ReadAll(master) // a read that races with the close can get EIO before the last output

@@ -75,7 +75,7 @@ func keepAlive(w http.ResponseWriter, every time.Duration) (stop func() (begun b
 
 // Erase runs a request in a session, for the route and for a command without a server. Unchecked rows are no error.
 func Erase(ctx context.Context, session *broker.Session, r sdk.EraseRequest) (sdk.Erased, error) {
-	q, err := eraseQuery(&r)
+	q, matcher, err := eraseQuery(&r)
 	if err != nil {
 		return sdk.Erased{}, err
 	}
@@ -87,7 +87,13 @@ func Erase(ctx context.Context, session *broker.Session, r sdk.EraseRequest) (sd
 	out := sdk.Erased{
 		Rows: done.Rows, Superseded: done.Superseded, Streams: done.Streams, Searched: done.Searched, Unchecked: done.Unchecked,
 		Missing: done.Missing, MissingSample: done.MissingSample, DryRun: r.DryRun,
+		SelectedStreams: done.Selected, LimitedTo: done.LimitedTo, Refusal: done.Refusal,
 		Receipt: receipt.ID, ReceiptRows: receipt.Rows, Reference: receipt.Reference, State: string(receipt.State), Deadline: receipt.Deadline,
+	}
+	// A row that matches in another way may have the field too.
+	sawAllFields := done.Rows == 0 || len(r.Contains)+len(r.Keys)+len(r.Positions) == 0
+	if matcher != nil && done.Searched > 0 && sawAllFields {
+		out.MissingFields = matcher.UnseenPaths()
 	}
 	for _, u := range done.Sample {
 		rows := sdk.UncheckedRows{Stream: u.Stream, First: sdk.Position(u.First), Last: sdk.Position(u.Last), Rows: u.Rows, Reason: u.Reason}
@@ -96,26 +102,27 @@ func Erase(ctx context.Context, session *broker.Session, r sdk.EraseRequest) (sd
 	return out, nil
 }
 
-func eraseQuery(r *sdk.EraseRequest) (broker.Erase, error) {
+// eraseQuery returns no matcher if there are only positions.
+func eraseQuery(r *sdk.EraseRequest) (broker.Erase, *rowformat.Matcher, error) {
 	q := broker.Erase{Stream: r.Stream, Topic: r.Topic, Positions: r.Positions, Reference: r.Reference, DryRun: r.DryRun}
 	if prefix := r.Prefix; r.AllStreams || prefix != "" {
 		q.Prefix = &prefix
 	}
 	if len(r.Positions) > rowformat.MaxMatchValues {
-		return q, fmt.Errorf("%w: one request can have %d positions; split them", broker.ErrInvalid, rowformat.MaxMatchValues)
+		return q, nil, fmt.Errorf("%w: one request can have %d positions; split them", broker.ErrInvalid, rowformat.MaxMatchValues)
 	}
 	criteria := rowformat.Criteria{Where: r.Where, Contains: r.Contains}
 	for _, key := range r.Keys {
 		criteria.Keys = append(criteria.Keys, []byte(key))
 	}
 	if criteria.Empty() {
-		return q, nil
+		return q, nil, nil
 	}
 	matcher, err := rowformat.NewMatcher(criteria)
 	if err != nil {
-		return q, fmt.Errorf("%w: %w", broker.ErrInvalid, err)
+		return q, nil, fmt.Errorf("%w: %w", broker.ErrInvalid, err)
 	}
 	q.NewMatch = func() streamops.Match { return matcher.Clone().Match }
 	q.HasKeys, q.ByKeyOnly = len(r.Keys) > 0, criteria.OnlyKeys()
-	return q, nil
+	return q, matcher, nil
 }

@@ -29,13 +29,13 @@ func TestEraseStaysWithinTheTokenAtEveryWriter(t *testing.T) {
 
 	var got sdk.Erased
 	x.near.site.must(json.Unmarshal([]byte(x.want(200, "a", postErasure, `{"prefix":"","contains":["ROW"],"reference":"T-1"}`)), &got))
-	if got.Rows != 2 || got.Searched != 2 || got.State != "pending" || got.Reference != "T-1" {
+	if got.Rows != 2 || got.Searched != 2 || got.State != "pending" || got.Reference != "T-1" || strings.Join(got.LimitedTo, " ") != "a/ c/" {
 		t.Fatalf("%+v", got)
 	}
 	if events := x.events(); len(events) != 1 || events[0] != "erase "+got.Receipt+" a" {
 		t.Errorf("events: %q", events)
 	}
-	if left := x.want(200, "root", postErasure, `{"prefix":"b/","contains":"row","dry_run":true}`); !strings.Contains(left, `"rows":2`) {
+	if left := x.want(200, "root", postErasure, `{"prefix":"b/","contains":"row","dry_run":true}`); !strings.Contains(left, `"rows":2`) || strings.Contains(left, "limited_to") {
 		t.Errorf("the other team has %s", left)
 	}
 }
@@ -105,6 +105,6 @@ func FuzzEraseRequest(f *testing.F) {
 		if !json.Valid([]byte(body)) {
 			t.Fatal("invalid JSON was accepted")
 		}
-		_, _ = eraseQuery(&r) // it must not panic
+		_, _, _ = eraseQuery(&r) // it must not panic
 	})
 }

@@ -2068,6 +2068,10 @@ components:
         rows: {type: integer, description: Rows that matched and were not erased before.}
         superseded: {type: integer, description: Older values of compacted keys whose newest value matched. They are erased too.}
         streams: {type: integer}
+        selected_streams: {type: integer, description: Streams that were searched.}
+        limited_to: {type: array, items: {type: string}, description: The prefixes that were searched if the token covers only a part of the selection.}
+        missing_fields: {type: array, items: {type: string}, description: Paths of where that no searched row has.}
+        refusal: {type: string, description: Set in a dry run if deletion protection would refuse the erasure.}
         searched: {type: integer}
         unchecked: {type: integer, description: Rows that could not be read or parsed.}
         unchecked_sample:

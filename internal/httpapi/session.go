@@ -2,10 +2,14 @@ package httpapi
 
 import (
 	"net/http"
+	"net/url"
 
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/server/access"
 )
+
+// LocalUserHeader has the percent-encoded account of a command that has opened the catalog, and passes a change to a writer.
+const LocalUserHeader = "Strandline-Local-User"
 
 // session returns the broker session of a request.
 func (s *server) session(w http.ResponseWriter, r *http.Request) *broker.Session {
@@ -20,6 +24,7 @@ func callerOf(w http.ResponseWriter, r *http.Request) broker.Caller {
 		Token: access.Presented(r.Header["Authorization"]), RequestID: requestID(w),
 		TraceParent: headerValue(r.Header, "Traceparent"), TraceState: headerValue(r.Header, "Tracestate"),
 	}
+	c.LocalUser, _ = url.PathUnescape(headerValue(r.Header, LocalUserHeader)) // an invalid name is left out
 	switch headerValue(r.Header, forwardHeader) {
 	case forwardOff:
 		c.Forwarding = broker.ForwardDeclined

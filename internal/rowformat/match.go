@@ -23,7 +23,7 @@ const (
 // they appear in no error, and Criteria print as "(redacted)".
 type Criteria struct {
 	// Where has the values of each dotted path in a JSON payload. A value matches a string with
-	// that text, and a number or boolean that it spells.
+	// that text, and a number or boolean that it spells. A JSON string in quotes also matches like its text.
 	Where map[string][]string
 	// Contains has texts to find in any case, in the payload, key, headers and transaction ID.
 	Contains []string
@@ -141,6 +141,18 @@ func (m *Matcher) Match(row *segment.Row, partition bool) (bool, error) {
 		}
 	}
 	return m.fields.match(row.Payload, partition)
+}
+
+// UnseenPaths returns the paths of Criteria.Where that m and its clones have found in no row.
+// They do not look at the fields of a row that matches by text or key.
+func (m *Matcher) UnseenPaths() (paths []string) {
+	for _, s := range m.fields.searches {
+		if !s.test.seen.Load() {
+			paths = append(paths, s.path)
+		}
+	}
+	slices.Sort(paths)
+	return paths
 }
 
 // RecordContains reports whether any part of a record has one of Criteria.Contains. A header is

@@ -57,6 +57,18 @@ func TestMatchFields(t *testing.T) {
 	}
 }
 
+func TestMatchQuotedValuesAndUnseenPaths(t *testing.T) {
+	m := mustMatcher(t, Criteria{Where: map[string][]string{"id": {`"1"`, `"Jos\u00e9"`, `""`, `"a"b"`}, "ID": {"1"}, "id.x": {"1"}}})
+	for field, want := range map[string]bool{`1`: true, `"1"`: true, `"\"1\""`: true, `"José"`: true, `""`: false, `"a"`: false, `2`: false} {
+		if got, err := m.Clone().Match(&segment.Row{Payload: []byte(`{"id":` + field + `}`)}, false); got != want || err != nil {
+			t.Errorf("%s: got %v, %v", field, got, err)
+		}
+	}
+	if got := m.UnseenPaths(); !slices.Equal(got, []string{"ID", "id.x"}) {
+		t.Errorf("unseen paths: %q", got)
+	}
+}
+
 func TestMatchRecords(t *testing.T) {
 	m := mustMatcher(t, Criteria{Contains: []string{"josé@x.org", "user: 7", "😀"}, Keys: [][]byte{{0, 42}}})
 	for name, c := range map[string]struct {
@@ -155,6 +167,9 @@ func FuzzMatchField(f *testing.F) {
 		decoder.UseNumber()
 		var parsed any
 		if !utf8.ValidString(field) || !json.Valid([]byte(field)) || decoder.Decode(&parsed) != nil {
+			return
+		}
+		if strings.HasPrefix(value, `"`) { // it may also match like its text
 			return
 		}
 		want := false

@@ -3,7 +3,9 @@ package rowformat
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"strconv"
+	"sync/atomic"
 )
 
 var (
@@ -25,6 +27,7 @@ type fieldMatcher struct{ searches []fieldSearch }
 // fieldTest receives every value that a path can mean, including those of duplicate keys.
 type fieldTest struct {
 	wanted map[string]spelling // shared between clones
+	seen   *atomic.Bool        // likewise; some row had the field
 
 	matched, sawArray bool
 	number            []byte
@@ -34,7 +37,7 @@ func newFieldMatcher(where map[string][]string) (m fieldMatcher) {
 	var number []byte
 	for path, values := range where {
 		wanted := make(map[string]spelling, len(values))
-		for _, value := range values {
+		for _, value := range withUnquoted(values) {
 			wanted[value] |= asString
 			literal := value
 			if text := []byte(value); numberEnd(text, 0) == len(text) {
@@ -46,14 +49,29 @@ func newFieldMatcher(where map[string][]string) (m fieldMatcher) {
 			}
 			wanted[literal] |= asLiteral
 		}
-		m.searches = append(m.searches, fieldSearch{path: path, test: &fieldTest{wanted: wanted}})
+		m.searches = append(m.searches, fieldSearch{path: path, test: &fieldTest{wanted: wanted, seen: new(atomic.Bool)}})
 	}
 	return m
 }
 
+// withUnquoted adds the text of each value that is a JSON string, as jq or a CSV export writes it.
+// It never adds the empty text, which is refused as a value.
+func withUnquoted(values []string) []string {
+	all := slices.Clip(values)
+	for _, value := range values {
+		if len(value) <= len(`""`) || value[0] != '"' || value[len(value)-1] != '"' {
+			continue
+		}
+		if quoted := []byte(value); validJSON(quoted) {
+			all = append(all, string(unquote(quoted)))
+		}
+	}
+	return all
+}
+
 func (m *fieldMatcher) clone() (c fieldMatcher) {
 	for _, s := range m.searches {
-		c.searches = append(c.searches, fieldSearch{path: s.path, test: &fieldTest{wanted: s.test.wanted}})
+		c.searches = append(c.searches, fieldSearch{path: s.path, test: &fieldTest{wanted: s.test.wanted, seen: s.test.seen}})
 	}
 	return c
 }
@@ -117,13 +135,22 @@ func (t *fieldTest) offer(path string, name, value []byte) {
 	switch {
 	case !onPath:
 	case hasElements(value):
+		t.noteSeen()
 		t.sawArray = true
 	case n == len(path):
+		t.noteSeen()
 		t.matched = t.matched || t.wants(value)
 	case value[0] == '{':
 		for name, inner, rest := nextMember(value); inner != nil; name, inner, rest = nextMember(rest) {
 			t.offer(path[n+1:], name, inner)
 		}
+	}
+}
+
+// noteSeen writes only once, so that goroutines do not contend for the flag.
+func (t *fieldTest) noteSeen() {
+	if !t.seen.Load() {
+		t.seen.Store(true)
 	}
 }
 

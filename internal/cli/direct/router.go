@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/server/access"
 )
 
@@ -60,12 +62,23 @@ func (r *Router) Admin(ctx context.Context, owner string, f func(*client.Client)
 	if _, err := r.probe(ctx, cfg, cfg.URL, access.Admin); err != nil {
 		return false, err
 	}
+	named := *cfg.HTTP
+	named.Transport, cfg.HTTP = asLocalUser{cfg.HTTP.Transport}, &named
 	c, err := client.New(cfg)
 	if err != nil {
 		return false, err
 	}
 	err = r.Explain(f(c))
 	return !errors.Is(err, client.ErrForbidden) && !errors.Is(err, client.ErrUnreachable), err
+}
+
+// asLocalUser lets a writer without authentication record the same name as the command itself would.
+type asLocalUser struct{ http.RoundTripper }
+
+func (u asLocalUser) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.Header.Set(httpapi.LocalUserHeader, url.PathEscape(journal.LocalAccount()))
+	return u.RoundTripper.RoundTrip(r)
 }
 
 // ErrNeedsToken means that a writer responds, but refuses the command's token.

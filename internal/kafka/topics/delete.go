@@ -45,6 +45,8 @@ func (s *Session) DeleteTopics(ctx context.Context, names []string) []error {
 type Deletion struct {
 	Name string
 	ByID bool // the client gave the topic's ID, and may not know its name
+
+	purge bool // for the event
 }
 
 // DeleteListed is DeleteTopics for the topics of a listing. It spares later ones with their names.
@@ -68,7 +70,7 @@ func (s *Session) deleteTopics(ctx context.Context, all []Deletion, listed map[s
 			protection, err = readProtection()
 		}
 		if results[i] = err; err == nil {
-			allowed = append(allowed, &requestedDeletion{topicDeletion: topicDeletion{name: d.Name, id: listed[d.Name].ID}, protection: protection, result: &results[i]})
+			allowed = append(allowed, &requestedDeletion{topicDeletion: topicDeletion{name: d.Name, id: listed[d.Name].ID}, protection: protection, purge: d.purge, result: &results[i]})
 		}
 	}
 	recording := s.caller.Recording()
@@ -82,6 +84,7 @@ func (s *Session) deleteTopics(ctx context.Context, all []Deletion, listed map[s
 type requestedDeletion struct {
 	topicDeletion
 	protection streamops.Protection
+	purge      bool
 	result     *error
 	outcome    dbsession.Outcome
 }
@@ -90,6 +93,9 @@ func outcomesOf(all []*requestedDeletion) []broker.Outcome {
 	outcomes := make([]broker.Outcome, len(all))
 	for i, d := range all {
 		outcomes[i] = broker.Outcome{Kind: "topic-delete", Subject: d.name, Detail: "deleted", Err: *d.result}
+		if d.purge {
+			outcomes[i].Detail = "deleted with a purge"
+		}
 	}
 	return outcomes
 }

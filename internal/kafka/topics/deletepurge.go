@@ -35,7 +35,7 @@ func (s *Session) PurgeTopic(ctx context.Context, name, reference string) (recei
 	p := broker.Purge{Kind: erasure.KindTopic, Reference: reference, Prefixes: prefixes, Only: covered, Continues: ErrTopicDeleting}
 	return s.caller.WithReceipt(ctx, p, func(ctx context.Context) error {
 		if rec.exists() {
-			return s.deleteTopics(ctx, []Deletion{{Name: name}}, defined)[0]
+			return s.deleteTopics(ctx, []Deletion{{Name: name, purge: true}}, defined)[0]
 		}
 		return s.checkRemains(ctx, name, &p)
 	})

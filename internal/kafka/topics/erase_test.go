@@ -267,7 +267,10 @@ func TestEraseRefusals(t *testing.T) {
 		refuses(w.Session, streamops.ErrInvalid, broker.Erase{Stream: "s", HasKeys: true})
 		refuses(w.Session, streamops.ErrProtected, broker.Erase{Topic: "orders"})
 		refuses(w.Session, streamops.ErrProtected, broker.Erase{Stream: orders0Stream})
-		refuses(w.Session, streamops.ErrProtected, broker.Erase{Prefix: new(""), DryRun: true})
+		refuses(w.Session, streamops.ErrProtected, broker.Erase{Prefix: new("")})
+		if got := w.mustErase(t, containing("ann", broker.Erase{Prefix: new(""), DryRun: true})); got.Rows != 1 || got.Refusal == "" {
+			t.Fatalf("a dry run under protection: %+v", got)
+		}
 		refuses(x.command(), localtier.ErrNotOwner, broker.Erase{Stream: "s"})
 
 		w.appendWords("s", "ann")

@@ -24,8 +24,14 @@ func isOperatorEvent(kind, subject string) bool {
 	return slices.Contains(streambatch.SettingKinds(), kind) || (kind == "lost-commits" && subject == "dismissed")
 }
 
+// LocalUserPrefix marks a name that nothing has verified.
+const LocalUserPrefix = "local user "
+
 // LocalUser names the principal of a change that no server has authenticated: this process's account and host.
-func LocalUser() string {
+func LocalUser() string { return LocalUserPrefix + printable.Name(LocalAccount()) }
+
+// LocalAccount returns NAME@HOST.
+func LocalAccount() string {
 	name := strconv.Itoa(os.Getuid())
 	if u, err := user.Current(); err == nil {
 		name = cmp.Or(u.Username, name)
@@ -33,7 +39,7 @@ func LocalUser() string {
 	if host, err := os.Hostname(); err == nil {
 		name += "@" + host
 	}
-	return "local user " + printable.Name(name)
+	return name
 }
 
 // Audit also journals the event of an operator's change, and adds the LocalUser. Call it in the change's Batch.

@@ -56,8 +56,8 @@ type Reason struct {
 	Detail string `json:"detail"`
 }
 
-// ReasonUnchecked is the code of a receipt that no auditor has checked since its last request.
-const ReasonUnchecked = "unchecked"
+// ReasonNotCheckedYet is the code of a receipt that no auditor has checked since its last request.
+const ReasonNotCheckedYet = "not-checked-yet"
 
 // Receipt records an erasure or a purge. It names no stream, and nothing that was searched for.
 type Receipt struct {

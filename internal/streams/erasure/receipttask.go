@@ -179,7 +179,7 @@ func (t *Task) unreadable(ctx context.Context, state catalog.StateStore, key str
 func (t *Task) setWork(w *Work) []catalog.StateChange {
 	t.State, t.Accepted, t.Buckets, t.Caveats = Pending, false, nil, nil
 	t.Checked, t.Completed, t.SlotsDeleted = time.Time{}, time.Time{}, time.Time{}
-	t.Reasons = []Reason{{ReasonUnchecked, "no auditor has checked the buckets yet"}}
+	t.Reasons = []Reason{{ReasonNotCheckedYet, "no auditor has checked the buckets yet"}}
 	t.Rewritten, t.MirrorKeys, t.KeysListed = time.Time{}, nil, false
 
 	t.scope = scope{Serial: w.Serial, All: w.All}

@@ -482,7 +482,7 @@ func (c *receiptCheck) skipSearch() {
 		}
 	}
 	if len(c.reasons) == 0 {
-		c.wait(erasure.ReasonUnchecked, "the auditor has not searched the buckets yet")
+		c.wait(erasure.ReasonNotCheckedYet, "the auditor has not searched the buckets yet")
 	}
 }
 
