@@ -19,7 +19,7 @@ func TestRebuildUsesTheNewestCleanedCopy(t *testing.T) {
 		onSite(t, func(s *site) {
 			for _, every := range []segment.Seq{3, 9} {
 				for range 3 {
-					s.slot("a", "b", "a", "b", "a", "b", "a", "b")
+					s.recordSlot("a", "b", "a", "b", "a", "b", "a", "b")
 					s.compact()
 				}
 				s.drain()
@@ -44,13 +44,19 @@ func TestRebuildUsesTheNewestCleanedCopy(t *testing.T) {
 
 // compactRecords adds a pack in which the streams a and b alternate, with four Kafka records each.
 func (s *site) compactRecords() {
-	for _, name := range slices.Repeat([]string{"a", "b"}, 4) {
-		r := records.Record{Offset: int64(len(s.want[name]))}
+	s.recordSlot(slices.Repeat([]string{"a", "b"}, 4)...)
+	s.drain()
+}
+
+// recordSlot is slot with Kafka records. Only their gaps span the rows of other streams.
+func (s *site) recordSlot(names ...string) {
+	for _, name := range names {
+		r := records.Record{Offset: s.offsets[name]}
+		s.offsets[name]++
 		res := must(s.open().Append(s.ctx, name, []segment.Row{{Txn: r.AppendAttributes(nil, nil)}}, localtier.AckLocal))
 		s.want[name] = append(s.want[name], row{Pos: segment.Pos{Epoch: res.Epoch, Seq: res.Last}})
 	}
 	s.ok(s.open().Flush(s.ctx))
-	s.drain()
 }
 
 // recoversCounting rebuilds, and expects the refs of stream a to count so many rows, with the cleaned ones.
@@ -129,7 +135,7 @@ func TestRebuildStartsAtTheRestOfATrimmedGap(t *testing.T) {
 					s.want["a"] = slices.DeleteFunc(s.want["a"], func(r row) bool { return r.Seq <= through })
 				}
 				for range 6 {
-					s.slot("a", "b", "b", "b")
+					s.recordSlot("a", "b", "b", "b")
 					s.drain()
 				}
 				if oldCopy != "shared" {

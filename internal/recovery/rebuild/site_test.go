@@ -56,6 +56,8 @@ type site struct {
 	disk   *powercut.FS
 	writer *localtier.Writer
 	want   map[string][]row
+
+	offsets map[string]int64 // see recordSlot
 }
 
 func newStore(d objstore.Driver) *objstore.Store { return must(objstore.New(d, objstore.Config{})) }
@@ -66,7 +68,7 @@ func newBucket() *objstore.Store {
 
 func onSite(t *testing.T, test func(*site), replicas ...*objstore.Store) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &site{T: t, ctx: t.Context(), store: newBucket(), disk: powercut.New(), want: map[string][]row{}}
+		s := &site{T: t, ctx: t.Context(), store: newBucket(), disk: powercut.New(), want: map[string][]row{}, offsets: map[string]int64{}}
 		s.Dir, s.Classes = "/data", objstore.Classes{"standard": append(objstore.Set{s.store}, replicas...)}
 		s.use(memory.New(memory.Options{}))
 		must(check.Ensure(s.ctx, s.Catalog, s.Classes))
