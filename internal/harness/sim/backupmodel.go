@@ -45,6 +45,7 @@ func (r pastRow) idIn(c segment.Chain) rowID {
 
 // roundStart is what a snapshot must reflect.
 type roundStart struct {
+	at        time.Time
 	objects   map[string]*content
 	uploaded  map[rowID]bool
 	expired   map[rowID]bool // by a head in the bucket
@@ -93,6 +94,7 @@ func (k *checker) roundBegins() {
 		return // a manifest's time cannot tell the two apart
 	}
 	start := &roundStart{
+		at:       time.Now(),
 		uploaded: k.uploadedRows(), expired: k.expiredRows(), trims: maps.Clone(k.promised.trims), removed: k.removedRecords(),
 		committed: map[*transaction]bool{}, created: maps.Clone(k.backups.created), objects: maps.Clone(k.objects),
 	}

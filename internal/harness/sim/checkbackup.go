@@ -61,6 +61,7 @@ func (r *snapshotView) checkReturned(stream string) {
 			r.violated(ruleBackupRows, "%q has %q at %s, which nobody appended to it", stream, short(row.payload), row.id.at)
 			return
 		}
+		r.check.returned("snapshot "+r.id, r.start.at, record)
 		if row.id.at.Less(r.start.trims[stream]) || r.start.expired[row.id] || r.wasRemoved(record) {
 			r.violated(ruleBackupDeletes, "%q at %s of %q was deleted before the round", short(row.payload), row.id.at, stream)
 			return
@@ -84,7 +85,8 @@ func (r *snapshotView) checkComplete(stream string) {
 		isFollowed := len(rows) > 0 && row.at.Less(rows[len(rows)-1].id.at)
 		required := r.start.uploaded[id] || isFollowed
 		r.count("a row that was uploaded during the round", r.has[id] && !r.start.uploaded[id])
-		if required && !r.has[id] && !r.mayOmit(entries[id]) {
+		erasable := r.check.erasableAt(stream, row.at) != nil
+		if required && !r.has[id] && !erasable && !r.mayOmit(entries[id]) {
 			r.violated(ruleBackupRows, "%q lacks the live row at %s", stream, row.at)
 			return
 		}
@@ -96,7 +98,7 @@ func (r *snapshotView) mayOmit(e *entry) bool {
 	if e == nil || !r.end.cleaned[e] {
 		return false
 	}
-	if e.isHole() || e.decision.everHidden() {
+	if e.isHole() || e.mayBeErased || e.decision.everHidden() {
 		return true
 	}
 	for _, row := range slices.Backward(r.rows[e.stream]) {
@@ -114,7 +116,7 @@ func (r *snapshotView) mayOmit(e *entry) bool {
 		break
 	}
 	deleted := slices.ContainsFunc(r.check.topics.entries[e.stream], func(t *entry) bool {
-		return t.key == e.key && t.tombstone && r.end.cleaned[t] && !t.pos.Less(e.pos)
+		return t.key == e.key && (t.tombstone || t.mayBeErased) && r.end.cleaned[t] && !t.pos.Less(e.pos)
 	})
 	r.count("a partition without a removed tombstone", deleted)
 	return deleted

@@ -155,7 +155,7 @@ func (r *bucketRead) checkNoSilentGap(after segment.Pos) {
 	for i, at := range history.at {
 		id := rowID{r.stream, got{at, history.total[i+1] - history.total[i]}}
 		skipped := after.Less(at) && r.start.uploaded[id] && !r.has[id]
-		if skipped && !r.end.cleaned[entries[id]] {
+		if skipped && !r.end.cleaned[entries[id]] && r.check.erasableAt(r.stream, at) == nil {
 			r.violated(ruleIndexResumes, "a read of %q after %s reports no gap, but lacks the row at %s", r.stream, after, at)
 			return
 		}

@@ -173,7 +173,7 @@ func (s *Service) forgetMark() (m forgetMark) {
 	m.erasures = s.broker.Erasures().Cached()
 	lanes := &s.broker.Outcomes().Cached().Lanes
 	for i := range lanes {
-		m.forgets += uint64(lanes[i].Forgets)
+		m.forgets += lanes[i].Forgets
 	}
 	return m
 }
