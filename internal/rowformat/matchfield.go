@@ -171,6 +171,9 @@ func (t *fieldTest) wants(value []byte) bool {
 // For the usual integer that spelling is its own.
 func appendDecimal(dst, number []byte) []byte {
 	const maxZeros = 20
+	if len(number) <= maxZeros && !slices.ContainsFunc(number, func(c byte) bool { return c-'0' > 9 }) {
+		return append(dst, number...)
+	}
 	mantissa, exponent := number, int64(0)
 	if at := bytes.IndexAny(number, "eE"); at >= 0 {
 		var err error
