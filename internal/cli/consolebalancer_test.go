@@ -292,15 +292,15 @@ func TestConsoleWithViewAndLimitedTokens(t *testing.T) {
 	tab.Submit("token", keys.tokens["team"])
 	tab.Until(`document.querySelector(".state .error:not([hidden])") && !document.querySelector(".row")`)
 	forbidden := func(_ http.ResponseWriter, r *http.Request) bool {
-		if r.URL.Path == "/metrics" || strings.HasPrefix(r.URL.Path, "/v1/") && !strings.HasPrefix(r.URL.Path, "/v1/streams") && r.URL.Path != "/v1/cursors" && r.URL.Path != "/v1/lag" && r.URL.Path != "/v1/usage" {
+		if r.URL.Path == "/metrics" || strings.HasPrefix(r.URL.Path, "/v1/") && !strings.HasPrefix(r.URL.Path, "/v1/streams") && r.URL.Path != "/v1/cursors" && r.URL.Path != "/v1/lag" && r.URL.Path != "/v1/usage" && r.URL.Path != "/v1/receipts" {
 			t.Errorf("a limited token requested %s", r.URL.Path)
 		}
 		return false
 	}
 	front.intercept.Store(&forbidden)
 	tab.Click("Strandline")
-	tab.Until(`document.title.startsWith("Streams") && document.querySelector("nav").innerText.split(/\s+/).join() === "Topics,Groups,Streams,Cursors,Storage"`)
-	for _, view := range [][2]string{{"Storage", "only the streams of your token"}, {"Streams", "team/orders"}, {"Cursors", "mailer"}, {"team/orders", "Retention"}, {"Live tail", "Waiting for new rows"}} {
+	tab.Until(`document.title.startsWith("Streams") && document.querySelector("nav").innerText.split(/\s+/).join() === "Topics,Groups,Streams,Cursors,Storage,Receipts"`)
+	for _, view := range [][2]string{{"Storage", "only the streams of your token"}, {"Receipts", "No receipts."}, {"Streams", "team/orders"}, {"Cursors", "mailer"}, {"team/orders", "Retention"}, {"Live tail", "Waiting for new rows"}} {
 		tab.Click(view[0])
 		tab.See(view[1])
 		tab.Until(noError + ` && !document.body.innerText.includes("secret")`)
