@@ -77,7 +77,7 @@ type erasing struct {
 	search streamops.Search
 	// named has the selected streams, unless the selection is a prefix.
 	named []string
-	// toCheck stands for all of q.Positions in the checks against the stream's history.
+	// toCheck has those of q.Positions that must be checked against the stream's history; see noteForCheck.
 	toCheck []Position
 	// These are for Erased.
 	limitedTo []string

@@ -116,7 +116,7 @@ func parseWhere(object []byte) (_ map[string][]string, err error) {
 
 var errTooManyValues = fmt.Errorf("one request can have %d values; split them", rowformat.MaxMatchValues)
 
-// appendValues takes a value or an array of them. A number or boolean stands for its text.
+// appendValues takes a value or an array of them. A number or boolean is taken as its text.
 func appendValues(dst []string, list []byte) ([]string, error) {
 	values := slices.Values([][]byte{list})
 	if list[0] == '[' {

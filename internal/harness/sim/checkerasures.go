@@ -131,9 +131,6 @@ func (k *checker) supersededBy(r *record) (older []*record) {
 	return older
 }
 
-// position returns where a record is in the history, or was before a rollback.
-func (r *record) position() segment.Pos { return segment.Pos{Epoch: r.in.Epoch, Seq: r.at} }
-
 // erasableAt returns the record at a position, if an erasure may have covered it.
 func (k *checker) erasableAt(stream string, at segment.Pos) *record {
 	for _, r := range k.erasures.records {

@@ -11,7 +11,6 @@ import (
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/localtier"
-	"github.com/strandline/strandline/segment"
 )
 
 const (
@@ -226,7 +225,7 @@ func (k *checker) mayRepeat(r *record) bool {
 		return false
 	}
 	if r.imported != nil { // an importer refills the offsets of a partition's lost end
-		return k.excused(exemptProducersLost, k.isLost(r.stream, segment.Pos{Epoch: r.in.Epoch, Seq: r.at}))
+		return k.excused(exemptProducersLost, k.isLost(r.stream, r.position()))
 	}
 	return k.excused(exemptInherited, r.inherited()) || k.producersDestroyed(&record{chain: r.in, seq: r.at})
 }

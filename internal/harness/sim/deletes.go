@@ -92,7 +92,7 @@ func (k *checker) conditional(r *record, ifLast string) {
 	}
 	r.follows = last.Pos
 	k.pending = append(k.pending, func() {
-		t, at := k.model.stream(r.stream), segment.Pos{Epoch: r.in.Epoch, Seq: r.at}
+		t, at := k.model.stream(r.stream), r.position()
 		if i := t.find(at); r.inHistory && (i == 0 || t.at[i-1] != r.follows) {
 			k.violated(ruleDelete, "%q is at %s, which does not follow its condition %s", short(r.payload), at, r.follows)
 		}
@@ -105,7 +105,7 @@ func (k *checker) deleteSucceeded(before []*record, liveFrom segment.Pos) {
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
 	survives := func(r *record) bool {
-		return r.inHistory && !(segment.Pos{Epoch: r.in.Epoch, Seq: r.at}).Less(liveFrom)
+		return r.inHistory && !r.position().Less(liveFrom)
 	}
 	for _, r := range before {
 		if r.deleted = !r.inHistory; survives(r) {

@@ -155,7 +155,7 @@ func (k *checker) expiredWhole(s *catalog.Stream, c *call) {
 	acknowledged := slices.DeleteFunc(slices.Clone(k.model.records), func(r *record) bool { return r.stream != idleStream || r.acked == "" })
 	k.pending = append(k.pending, func() {
 		for _, r := range k.model.records {
-			survives := r.stream == idleStream && r.inHistory && !(segment.Pos{Epoch: r.in.Epoch, Seq: r.at}).Less(liveFrom)
+			survives := r.stream == idleStream && r.inHistory && !r.position().Less(liveFrom)
 			continues := r.follows != (segment.Pos{}) && r.follows.Less(liveFrom)
 			if survives && (continues || slices.Contains(acknowledged, r)) {
 				k.violated(ruleWhole, "%q at seq %d belongs to a stream whose rows before %s expired without it", short(r.payload), r.at, liveFrom)

@@ -156,3 +156,6 @@ func (m *model) attempt(p *process, stream string, n, size int) []*record {
 func (r *record) isSafe() bool {
 	return r.acked == localtier.AckShared || r.acked == localtier.AckMirrored && !r.dropped
 }
+
+// position returns where a record is in the history, or was before a rollback.
+func (r *record) position() segment.Pos { return segment.Pos{Epoch: r.in.Epoch, Seq: r.at} }

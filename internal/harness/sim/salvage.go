@@ -48,7 +48,7 @@ func (k *checker) hiddenFromSalvage(r *record) bool {
 		return false
 	case r.at <= k.rows[r.in].WatermarkSeq:
 		why = "has expired"
-	case k.isLost(r.stream, segment.Pos{Epoch: r.in.Epoch, Seq: r.at}):
+	case k.isLost(r.stream, r.position()):
 		why = "is lost"
 	default:
 		return false

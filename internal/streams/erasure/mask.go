@@ -6,7 +6,7 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// Tag stands for a stream's name, which is not stored. Its top 12 bits start the keys of the stream's objects.
+// Tag is the hash of a stream's name, which is not stored. Its top 12 bits start the keys of the stream's objects.
 type Tag uint64
 
 // TagOf returns the tag of a stream.
