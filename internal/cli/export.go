@@ -27,6 +27,7 @@ type exportFlags struct {
 	caller          callerFlags
 	options         export.Options
 	to, part, until string
+	columns         []string
 }
 
 func (a *rowCommands) exportCommand() *cobra.Command {
@@ -35,9 +36,11 @@ func (a *rowCommands) exportCommand() *cobra.Command {
 		Use:   "export",
 		Short: "Write streams or a topic to Parquet or NDJSON files, each row once",
 		Long: "The destination is the checkpoint: the same command continues after an interruption, and a later run adds only new rows. " +
-			"The first run fixes the deployment, the selection, the format, --since and the number of parts. --until may change.\n\n" +
+			"The first run fixes the deployment, the selection, the format, the columns, the partitioning, --since and the number of parts. --until may change.\n\n" +
 			"The columns are stream, position, time and payload. Kafka records also have partition, offset, key and headers. " +
 			"Aborted and undecided records are left out.\n\n" +
+			"--decode and --column add columns from the payload. A row that does not decode or fit keeps its payload, and the column error says why. " +
+			"With --decode otlp, the path of a --column starts with attributes, resource, scope_attributes or body.\n\n" +
 			"Only uploaded rows are exported, so the command first waits for the writers to upload the rest. " +
 			"Deletes and purges do not reach exported files. After a purge, the next run names the files that hold the purged rows.\n\n" + withoutCatalogHelp,
 		Args: cobra.NoArgs,
@@ -51,6 +54,9 @@ func (a *rowCommands) exportCommand() *cobra.Command {
 	flags.StringVar(&o.Topic, "topic", "", "export this Kafka topic, instead of --prefix")
 	flags.StringVar(&f.to, "to", "", "the destination: a directory, or an s3://, minio://, azblob:// or gs:// URL")
 	flags.StringVar((*string)(&o.Format), "format", string(export.Parquet), "parquet or ndjson")
+	flags.StringVar((*string)(&o.Decode), "decode", "", "otlp writes OpenTelemetry log records as columns, such as service, severity, body and attributes")
+	flags.StringArrayVar(&f.columns, "column", nil, "add a column from JSON payloads, as PATH:TYPE or PATH:TYPE=NAME; the types are string, int64, float64, bool and timestamp; can be repeated")
+	flags.StringVar((*string)(&o.PartitionBy), "partition-by", "", "day or hour: write folders such as day=2027-01-04/, by each row's time in UTC")
 	flags.StringVar(&f.part, "part", "1/1", "export part I of N, written I/N; parts divide the streams, and can share a --to or each have their own")
 	flags.StringVar(&o.SinceText, "since", "", "only rows at or after this time: a date, a time, or a duration such as 7d before the destination's first run")
 	flags.StringVar(&f.until, "until", "", "leave rows at or after this time to a later run: a date, a time, or a duration such as 1h before now")
@@ -81,6 +87,13 @@ func (f *exportFlags) check(a *rowCommands, cmd *cobra.Command) (err error) {
 	}
 	if err != nil {
 		return usage("--part %q: use I/N, such as 2/8", f.part)
+	}
+	for _, text := range f.columns {
+		column, err := export.ParseColumn(text)
+		if err != nil {
+			return err
+		}
+		o.Columns = append(o.Columns, column)
 	}
 	o.Since, err = a.moment("--since", o.SinceText)
 	if err != nil {

@@ -79,6 +79,7 @@ type fileWriter struct {
 	encoder     encoder // belongs to the goroutine while it runs
 	rows, bytes int64
 	streams     streamSet
+	table       Table
 
 	filling *batch
 	free    chan *batch
@@ -87,8 +88,8 @@ type fileWriter struct {
 	failed  context.Context
 }
 
-func newFileWriter(out stagingWriter, format Format, schema columns) *fileWriter {
-	w := &fileWriter{out: out, filling: &batch{}, free: make(chan *batch, batchCount)}
+func newFileWriter(out stagingWriter, format Format, schema columns, table Table) *fileWriter {
+	w := &fileWriter{out: out, table: table, filling: &batch{}, free: make(chan *batch, batchCount)}
 	for range batchCount - 1 {
 		w.free <- &batch{}
 	}

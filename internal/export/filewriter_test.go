@@ -40,7 +40,7 @@ func (*smallDisk) abort()                  {}
 
 func encodeFile(format Format, rows []exportsource.Row, limit int) ([]byte, error) {
 	disk := &smallDisk{limit: limit}
-	w := newFileWriter(disk, format, topicColumns)
+	w := newFileWriter(disk, format, topicColumns, Table{})
 	defer w.abort()
 	for _, row := range rows {
 		row.Payload = bytes.Clone(row.Payload)

@@ -19,6 +19,17 @@ const (
 
 func (f Format) valid() bool { return f == Parquet || f == NDJSON }
 
+// Partitioning divides a destination into folders by the rows' time in UTC. The empty value makes no folders.
+type Partitioning string
+
+// The partitionings.
+const (
+	ByDay  Partitioning = "day"
+	ByHour Partitioning = "hour"
+)
+
+func (p Partitioning) valid() bool { return p == "" || p == ByDay || p == ByHour }
+
 // MissingFile is the user's answer to ErrMissingFile.
 type MissingFile string
 
@@ -42,6 +53,10 @@ type Options struct {
 	Prefix, Topic string
 	Format        Format
 	Part, Parts   int // Part counts from 1
+
+	Decode      Decoding
+	Columns     []Column
+	PartitionBy Partitioning
 
 	Since, Until time.Time
 	// SinceText is Since as the user wrote it. A run with the first run's text uses the first run's time.
@@ -70,6 +85,10 @@ func (o Options) Validate() error {
 		return node.Usagef("--missing-file %q: use %s or %s", o.MissingFile, FileMoved, FileLost)
 	case !utf8.ValidString(o.Prefix):
 		return node.Usagef("--prefix %q: use valid UTF-8", o.Prefix)
+	case o.Decode != "" && o.Decode != DecodeOTLP:
+		return node.Usagef("--decode %q: use %s; for JSON payloads, pass --column", o.Decode, DecodeOTLP)
+	case !o.PartitionBy.valid():
+		return node.Usagef("--partition-by %q: use %s or %s", o.PartitionBy, ByDay, ByHour)
 	}
-	return nil
+	return o.checkColumns()
 }

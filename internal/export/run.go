@@ -214,7 +214,7 @@ func (r *run) addRow(ctx context.Context, row *exportsource.Row) error {
 		if err != nil {
 			return r.writeError(err)
 		}
-		r.file = newFileWriter(out, r.options.Format, r.columns())
+		r.file = newFileWriter(out, r.options.Format, r.columns(), r.options.Table())
 	}
 	if err := r.file.add(row); err != nil {
 		return r.writeError(err)

@@ -23,12 +23,12 @@ var layers = map[string]layer{
 	"otlpjson":    {"otlpjson", "protocol"},
 	"protocol": { // parsing, limits and encoding
 		folders: `internal/httpapi internal/otlp internal/console internal/rowformat internal/kafka internal/bulk internal/cli/direct
-			internal/server/telemetry internal/server/tlsfiles internal/recovery/undelete`,
+			internal/server/telemetry internal/server/tlsfiles internal/recovery/undelete internal/export`,
 		imports: "client service state storage base " + storageCore,
 	},
 	"client": {"client", "segment base"},
 	"service": { // the rules of serving and of running a deployment
-		folders: `internal/broker internal/node internal/export internal/objcache internal/auditor/dryrun internal/recovery
+		folders: `internal/broker internal/node internal/export/exportsource internal/objcache internal/auditor/dryrun internal/recovery
 			internal/server/access internal/server/health internal/server/lag internal/server/memlimit
 			internal/server/settings internal/server/stack internal/server/volumes
 			internal/kafka/topics internal/kafka/groups internal/kafka/transactions internal/kafka/login internal/kafka/users`,
