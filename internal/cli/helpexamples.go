@@ -62,7 +62,7 @@ func examples() map[string][]string {
 		"export": {
 			"strandline export --prefix logs/ --to out/",
 			"strandline export --prefix logs/ --to lake/logs --decode otlp --partition-by day",
-			"strandline export --prefix orders/ --to lake/orders --column total:int64 --column customer.id:string",
+			"strandline export --prefix orders/ --to out/ --column total:int64 --column customer.id:string",
 			"strandline export --topic orders --to s3://lake/orders",
 			"strandline export --prefix logs/ --to s3://lake/logs --part 2/8 --format ndjson",
 		},
