@@ -17,8 +17,8 @@ import (
 	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/base/advice"
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -89,7 +89,7 @@ func openAuto(ctx context.Context, o Options, b absorb.Bucket) (*Writer, error) 
 		err = context.Cause(ctx)
 	}
 	if err != nil {
-		return nil, errors.Join(err, timeout.Do(context.WithoutCancel(ctx), catalogTimeout, w.Close))
+		return nil, errors.Join(err, latency.Within(context.WithoutCancel(ctx), catalogTimeout, w.Close))
 	}
 	return w, nil
 }
@@ -182,7 +182,7 @@ func (a *assigner) close(ctx context.Context) (err error) {
 			return s.auto.release(ctx, "")
 		})
 		// If this fails, the other writers delete the record.
-		_ = timeout.Do(ctx, a.delays().ForCatalog(assign.Heartbeat), func(ctx context.Context) error {
+		_ = latency.Within(ctx, a.delays().ForCatalog(assign.Heartbeat), func(ctx context.Context) error {
 			return a.limits.heartbeats.Send(ctx, catalog.StateChange{Key: assign.MemberPrefix + a.id, Delete: true})
 		})
 		err = errors.Join(err, a.lock.Close())

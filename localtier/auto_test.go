@@ -18,10 +18,10 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/memstore"
-	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -380,7 +380,7 @@ func TestAutoMovesNothing(t *testing.T) {
 	})
 	withStandby(t, "failed drain", AckLocal, func(f *fleet, a, b *fleetWriter) {
 		a.noBucket.Store(true)
-		if err := timeout.Do(f.Context(), 5*time.Second, a.Close); !errors.Is(err, ErrUnpublished) {
+		if err := latency.Within(f.Context(), 5*time.Second, a.Close); !errors.Is(err, ErrUnpublished) {
 			f.Errorf("close: %v", err)
 		}
 		f.after(fleetLease/2, "[0]", b)
@@ -413,7 +413,7 @@ func TestAutoHandoverKilledAtEachStep(t *testing.T) {
 					a.noBucket.Store(true)
 				}
 			}))
-			err := timeout.Do(f.Context(), 10*time.Second, a.Close)
+			err := latency.Within(f.Context(), 10*time.Second, a.Close)
 			if finished = calls.Load() < step; finished {
 				noError(f.T, err)
 			}

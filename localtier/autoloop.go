@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -213,7 +213,7 @@ func (a *assigner) round(ctx context.Context) error {
 // renewTrust sends a heartbeat and then checks the claims. Each has its own time limit, so that the
 // first round after a slowdown can finish.
 func (a *assigner) renewTrust(ctx context.Context) (*assign.View, error) {
-	if err := timeout.Do(ctx, a.catalogLimit(), a.heartbeat); err != nil {
+	if err := latency.Within(ctx, a.catalogLimit(), a.heartbeat); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.catalogLimit())
@@ -293,7 +293,7 @@ func (a *assigner) keepAlive(ctx context.Context) (stop func()) {
 	beating.Go(func() {
 		interval := func(wakeup.Outcome) time.Duration { return a.self.Interval() - a.w.opts.Config.jitter(fastRound) }
 		wakeup.Poll{Pause: interval}.Repeat(ctx, func() {
-			_ = timeout.Do(ctx, a.catalogLimit(), a.heartbeat) // the next one is the retry
+			_ = latency.Within(ctx, a.catalogLimit(), a.heartbeat) // the next one is the retry
 		})
 	})
 	return func() { cancel(); beating.Wait() }

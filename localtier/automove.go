@@ -10,7 +10,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
-	"github.com/strandline/strandline/localtier/internal/timeout"
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -58,7 +58,7 @@ func (a *assigner) take(ctx context.Context, basis assign.Shard, incumbent assig
 
 // give hands a shard over. If its rows cannot be published, the shard stays in service.
 func (a *assigner) give(ctx context.Context, s *shardLog, to assign.Member) error {
-	if err := timeout.Do(ctx, a.delays().ForBoth(backlogTimeout), s.flush); err != nil {
+	if err := latency.Within(ctx, a.delays().ForBoth(backlogTimeout), s.flush); err != nil {
 		return err
 	}
 	if err := a.prober.Check(ctx, to); err != nil {
@@ -66,7 +66,7 @@ func (a *assigner) give(ctx context.Context, s *shardLog, to assign.Member) erro
 	}
 	ended := make(chan struct{})
 	s.auto.paused.Store(&ended)
-	if err := timeout.Do(ctx, a.delays().ForBoth(pauseTimeout), s.auto.finishAppends); err != nil {
+	if err := latency.Within(ctx, a.delays().ForBoth(pauseTimeout), s.auto.finishAppends); err != nil {
 		s.auto.paused.Store(nil)
 		close(ended)
 		return err
@@ -75,7 +75,7 @@ func (a *assigner) give(ctx context.Context, s *shardLog, to assign.Member) erro
 	close(ended)
 	// After a crash or an error from here on, the claim still names this writer, which resumes.
 	limit := a.delays().ForBoth(a.catalogLimit()) // one step closes the shard, and another updates the claim
-	if err := timeout.Do(ctx, limit, func(ctx context.Context) error { return s.auto.release(ctx, to.ID) }); err != nil {
+	if err := latency.Within(ctx, limit, func(ctx context.Context) error { return s.auto.release(ctx, to.ID) }); err != nil {
 		return err
 	}
 	a.handovers.Add(1)
@@ -119,7 +119,7 @@ func (a *autoShard) release(ctx context.Context, successor string) error {
 // drop closes a shard that another writer took over. Its directory stays for tidy.
 func (a *assigner) drop(ctx context.Context, s *shardLog) error {
 	a.w.removeShard(s)
-	if err := timeout.Do(ctx, a.catalogLimit(), s.close); !errors.Is(err, ErrFenced) {
+	if err := latency.Within(ctx, a.catalogLimit(), s.close); !errors.Is(err, ErrFenced) {
 		return err
 	}
 	return nil

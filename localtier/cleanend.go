@@ -3,9 +3,9 @@ package localtier
 import (
 	"context"
 
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/localtier/internal/marks"
-	"github.com/strandline/strandline/localtier/internal/timeout"
 )
 
 // recordCleanEnd records that the term's last row is published, so the next owner reuses no position.
@@ -17,7 +17,7 @@ func (s *shardLog) recordCleanEnd(ctx context.Context) {
 	if noSuccessor {
 		return
 	}
-	err := timeout.Do(ctx, s.limits.latency.delays().ForCatalog(marks.Timeout), func(ctx context.Context) error {
+	err := latency.Within(ctx, s.limits.latency.delays().ForCatalog(marks.Timeout), func(ctx context.Context) error {
 		return stranded.RecordCleanTerm(ctx, s.catalog, s.chain, s.term)
 	})
 	if err != nil {

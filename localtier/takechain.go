@@ -10,9 +10,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -154,7 +154,7 @@ func (s chainTaker) fenceWithoutRows(ctx context.Context, row catalog.ChainRow) 
 
 // releaseTaken runs a release even if ctx has ended. A failure only delays the next owner.
 func (s chainTaker) releaseTaken(ctx context.Context, release func(context.Context) error) {
-	err := timeout.Do(context.WithoutCancel(ctx), s.limits.latency.delays().ForCatalog(catalogTimeout), release)
+	err := latency.Within(context.WithoutCancel(ctx), s.limits.latency.delays().ForCatalog(catalogTimeout), release)
 	if err != nil && !errors.Is(err, catalog.ErrFenced) {
 		s.log.Warn("cannot release the shard; another writer can take it when the lease ends", "chain", s.chain.String(), "error", err)
 	}

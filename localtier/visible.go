@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/localtier/internal/marks"
 	"github.com/strandline/strandline/localtier/internal/mirroring"
-	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -69,7 +69,7 @@ func (v *visibility) awaitInheritedRows(ctx context.Context) {
 	if v.next() >= next {
 		return
 	}
-	_ = timeout.Do(ctx, inheritedWait, func(ctx context.Context) error { return v.await(ctx, next-1) }) // the publisher reports failures
+	_ = latency.Within(ctx, inheritedWait, func(ctx context.Context) error { return v.await(ctx, next-1) }) // the publisher reports failures
 }
 
 // await returns once a row is visible, or the shard can no longer be read.

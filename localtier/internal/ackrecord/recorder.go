@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/localtier/internal/marks"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
-	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -127,7 +127,7 @@ func (a *Recorder) Renew(ctx context.Context) {
 	}
 	_ = a.marks.WithLock(ctx, func() {
 		if a.next == nil && a.outdated() {
-			_ = timeout.Do(ctx, a.Delays().ForCatalog(marks.Timeout), a.prepare)
+			_ = latency.Within(ctx, a.Delays().ForCatalog(marks.Timeout), a.prepare)
 		}
 		if a.next == nil {
 			return

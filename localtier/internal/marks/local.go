@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
-	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/localtier/wal"
 )
 
@@ -72,7 +72,7 @@ func (l *Local) Retry(ctx context.Context) {
 }
 
 func (l *Local) put(ctx context.Context) {
-	err := timeout.Do(ctx, l.Delays().ForCatalog(Timeout), func(ctx context.Context) error { return l.store.Update(ctx, l.Holder().Mark()) })
+	err := latency.Within(ctx, l.Delays().ForCatalog(Timeout), func(ctx context.Context) error { return l.store.Update(ctx, l.Holder().Mark()) })
 	l.setFailed(err != nil)
 	if err != nil {
 		l.Logger.Warn("cannot record that the shard has local rows; until a retry succeeds, a failover is reported only when this disk returns", "chain", l.Chain.String(), "error", err)

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/catalog/dbsession"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
@@ -18,7 +19,6 @@ import (
 	"github.com/strandline/strandline/localtier/internal/marks"
 	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
-	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -194,7 +194,7 @@ func (m *Mark) Renew(ctx context.Context, server lostcommits.Server) error {
 			m.sealer.Want(m.shard.SegmentOf(m.before - 1))
 			return nil
 		}
-		return timeout.Do(ctx, m.Delays().ForCatalog(marks.Timeout), func(ctx context.Context) error {
+		return latency.Within(ctx, m.Delays().ForCatalog(marks.Timeout), func(ctx context.Context) error {
 			row, err := m.Catalog.Chain(ctx, m.Chain)
 			if err != nil {
 				return err

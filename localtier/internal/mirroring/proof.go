@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/recovery/stranded"
-	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -85,7 +85,7 @@ func (m *Sender) ProveCleanStop(ctx context.Context) {
 	if m.ended.Swap(true) || ctx.Err() != nil {
 		return
 	}
-	err := timeout.Do(ctx, proofTimeout, func(ctx context.Context) error {
+	err := latency.Within(ctx, proofTimeout, func(ctx context.Context) error {
 		if err := m.prove(ctx, m.keys.uses.takePublished()); err != nil {
 			return err
 		}

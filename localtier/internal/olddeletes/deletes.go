@@ -13,7 +13,6 @@ import (
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
-	"github.com/strandline/strandline/localtier/internal/timeout"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -201,11 +200,11 @@ func (d *Deletes) serve(ctx context.Context, work []stranded.Forced) error {
 	if err := d.storeCuts(ctx, work, d.cutWhileRunning); err != nil {
 		return err
 	}
-	if err := timeout.Do(ctx, stepTimeout, d.shard.Flush); err != nil {
+	if err := latency.Within(ctx, stepTimeout, d.shard.Flush); err != nil {
 		return err
 	}
 	for i := range work {
-		err := timeout.Do(ctx, stepTimeout, func(ctx context.Context) error { return d.finish(ctx, &work[i]) })
+		err := latency.Within(ctx, stepTimeout, func(ctx context.Context) error { return d.finish(ctx, &work[i]) })
 		if err != nil {
 			return err
 		}
