@@ -22,7 +22,7 @@ import (
 	"github.com/strandline/strandline/internal/cli/direct"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/otlp/otlprow"
+	"github.com/strandline/strandline/internal/otlp/otlpconvert"
 	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/segment"
 )
@@ -318,13 +318,13 @@ func (p *rowPrinter) withToken(token, stream string, row *coldload.Row) error {
 		l.Token = token
 		return written(p.enc.Encode(l))
 	}
-	payload, err := p.format.Render(row.Payload, otlprow.JSON)
+	payload, err := p.format.Render(row.Payload, otlpconvert.JSON)
 	if err != nil {
 		return firstOf(p.flush(), fmt.Errorf("row %s of %q: %w; use another --format", row.Pos(), stream, err))
 	}
 	// An OTLP row starts with a protobuf tag that equals a newline, which spares other rows the check.
 	if p.hints != nil && !p.sawOTLP && bytes.HasPrefix(payload, []byte{'\n'}) {
-		_, err := otlprow.JSON(payload)
+		_, err := otlpconvert.JSON(payload)
 		p.sawOTLP = err == nil
 	}
 	if p.escape && (p.format == rowformat.JSON || p.format == rowformat.OTLPJSON) {

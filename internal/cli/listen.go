@@ -20,7 +20,7 @@ import (
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/kafka/schemas"
 	"github.com/strandline/strandline/internal/otlp"
-	"github.com/strandline/strandline/internal/otlp/otlprow"
+	"github.com/strandline/strandline/internal/otlp/otlpconvert"
 	"github.com/strandline/strandline/internal/server"
 	"github.com/strandline/strandline/internal/server/memlimit"
 )
@@ -184,7 +184,7 @@ func (l *listenFlags) surround(log *slog.Logger, otherAddresses ...string) (*sur
 // handler returns the routes with their middleware.
 func (s *surroundings) handler(d httpapi.Deps) http.Handler {
 	d.Guard, d.Wrap, d.Metrics, d.Logs, d.LogsForm = s.guard, s.wrap, s.metrics, s.logs, otlp.InForm
-	d.Origins, d.ConvertOTLP = s.origins, otlprow.JSON
+	d.Origins, d.ConvertOTLP = s.origins, otlpconvert.JSON
 	d.NewDecoder = func(onlyTopic string) httpapi.SchemaDecoder { return schemas.NewDecoder(s.schemas, onlyTopic) }
 	return s.access.withProfiles(httpapi.Handler(d))
 }

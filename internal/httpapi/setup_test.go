@@ -8,7 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/otlp/otlprow"
+	"github.com/strandline/strandline/internal/otlp/otlpconvert"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/server/health"
@@ -80,7 +80,7 @@ func (s setup) deps() Deps {
 	b.Serve(s.Writer, catalog.Topology{Epoch: s.Epoch, Shards: s.Shards})
 	return Deps{
 		Broker: b, Remote: s.Remote, Bodies: s.Bodies, EffectiveAck: func(ack localtier.Ack) localtier.Ack { return cmp.Or(ack, s.Ack) }, LogsAck: s.LogsAck, Holds: s.Holds,
-		Guard: s.Guard, Wrap: s.Wrap, Logs: s.Logs, Metrics: s.Metrics, LogsForm: s.LogsForm, ConvertOTLP: otlprow.JSON,
+		Guard: s.Guard, Wrap: s.Wrap, Logs: s.Logs, Metrics: s.Metrics, LogsForm: s.LogsForm, ConvertOTLP: otlpconvert.JSON,
 	}
 }
 

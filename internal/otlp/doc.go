@@ -14,7 +14,7 @@
 //	grpc.go       LogsService/Export; health.go the health service
 //	admit.go      how many calls may be under way, and how long a message may take to come
 //	packed.go     messages of gRPC, unpacked within the bound on memory
-//	survey.go     what a request will take in memory (for protobuf, see package otlprow)
+//	survey.go     what a request will take in memory (for protobuf, see package otlpconvert)
 //	memory.go     the bound on all requests under way
 //	rows.go       records to rows: payload, time, stream
 //	name.go       a stream's name out of an attribute

@@ -7,7 +7,7 @@ import (
 
 	"go.opentelemetry.io/collector/pdata/plog/plogotlp"
 
-	"github.com/strandline/strandline/internal/otlp/otlprow"
+	"github.com/strandline/strandline/internal/otlp/otlpconvert"
 )
 
 // FuzzHTTP: any body in any form and encoding is refused, or taken whole: as many rows as it
@@ -70,7 +70,7 @@ func FuzzSurvey(f *testing.F) {
 	f.Add(deepRequest(90))
 	f.Add(manyRecords(20))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		c, err := otlprow.Survey(body)
+		c, err := otlpconvert.Survey(body)
 		in := plogotlp.NewExportRequest()
 		if in.UnmarshalProto(body) != nil || err != nil {
 			return

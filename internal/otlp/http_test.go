@@ -21,7 +21,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/strandline/strandline/internal/otlp/otlprow"
+	"github.com/strandline/strandline/internal/otlp/otlpconvert"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -221,7 +221,7 @@ func TestSurveyJSON(t *testing.T) {
 	if n, err := surveyJSON([]byte(`{"a":"` + strings.Repeat(`[{\"`, 1000) + `","b":[{},{}]}`)); err != nil || n != 4 {
 		t.Errorf("%d objects and lists, %v", n, err)
 	}
-	for depth, deep := range map[int]bool{3 * otlprow.MaxDepth: false, 3*otlprow.MaxDepth + 1: true} {
+	for depth, deep := range map[int]bool{3 * otlpconvert.MaxDepth: false, 3*otlpconvert.MaxDepth + 1: true} {
 		if _, err := surveyJSON(bytes.Repeat([]byte("["), depth)); (err != nil) != deep {
 			t.Errorf("%d levels: %v", depth, err)
 		}

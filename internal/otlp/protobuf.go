@@ -8,7 +8,7 @@ import (
 	"go.opentelemetry.io/collector/pdata/plog/plogotlp"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/strandline/strandline/internal/otlp/otlprow"
+	"github.com/strandline/strandline/internal/otlp/otlpconvert"
 )
 
 // The numbers of the fields that are read here.
@@ -110,7 +110,7 @@ func (protobufSyntax) wrap(to, text []byte, at level) []byte {
 }
 
 func (protobufSyntax) survey(request []byte) (int, error) {
-	c, err := otlprow.Survey(request)
+	c, err := otlpconvert.Survey(request)
 	return c.Elements, err
 }
 

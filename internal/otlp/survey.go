@@ -3,7 +3,7 @@ package otlp
 import (
 	"errors"
 
-	"github.com/strandline/strandline/internal/otlp/otlprow"
+	"github.com/strandline/strandline/internal/otlp/otlpconvert"
 )
 
 // surveyJSON bounds what a JSON text becomes: its objects, and how deep they are nested. It
@@ -22,7 +22,7 @@ func surveyJSON(text []byte) (objects int, err error) {
 		case c == ':' && lastLength == 0:
 			return 0, errors.New("a field has an empty name") // the decoder would skip the rest of its object
 		case c == '{', c == '[':
-			if depth++; depth > 3*otlprow.MaxDepth { // a value in a value is three brackets
+			if depth++; depth > 3*otlpconvert.MaxDepth { // a value in a value is three brackets
 				return 0, errors.New("values are nested too deep: 100 levels at most")
 			}
 			objects++

@@ -35,7 +35,7 @@ func ParseOutput(name string) (Format, error) {
 	return Format(name), nil
 }
 
-// OTLPConverter is otlprow.JSON. It is a parameter so that the embedded library does not link it.
+// OTLPConverter is otlpconvert.JSON. It is a parameter so that the embedded library does not link it.
 type OTLPConverter func(payload []byte) ([]byte, error)
 
 // Render returns a payload as the format prints it, without a separator. Envelopes need the

@@ -14,6 +14,26 @@ func Name(s string) string { return escape(s, "") }
 // Text is like Name but keeps newlines and tabs.
 func Text(s string) string { return escape(s, "\n\t") }
 
+// AppendName appends text as Name returns it. It does not allocate for text without escapes.
+func AppendName(dst, text []byte) []byte {
+	copied := 0
+	for i := 0; i < len(text); {
+		if c := text[i]; ' ' <= c && c <= '~' {
+			i++
+			continue
+		}
+		r, size := utf8.DecodeRune(text[i:])
+		if r == utf8.RuneError && size == 1 || isControl(r) {
+			var buffer [16]byte
+			quoted := strconv.AppendQuoteToASCII(buffer[:0], string(text[i:i+size]))
+			dst = append(append(dst, text[copied:i]...), quoted[1:len(quoted)-1]...)
+			copied = i + size
+		}
+		i += size
+	}
+	return append(dst, text[copied:]...)
+}
+
 func escape(s, keep string) string {
 	var out strings.Builder
 	copied := 0

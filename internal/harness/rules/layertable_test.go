@@ -69,5 +69,5 @@ var layers = map[string]layer{
 	},
 	"objstore": {"objstore internal/bucket/doctor", "base"},
 	"segment":  {"segment", "base"},
-	"base":     {"internal/base internal/streams/namespace internal/kafka/stored/records internal/kafka/stored/importwire", ""},
+	"base":     {"internal/base internal/otlp/otlprow internal/streams/namespace internal/kafka/stored/records internal/kafka/stored/importwire", ""},
 }

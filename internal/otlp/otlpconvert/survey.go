@@ -1,4 +1,4 @@
-package otlprow
+package otlpconvert
 
 import (
 	"errors"
