@@ -254,6 +254,9 @@ func (a *rowCommands) printExport(to string, r exportReport) error {
 	if r.Rows > 0 {
 		added = fmt.Sprintf("Exported %s in %s (%s) to %s", countOf(r.Rows, "row"), countOf(len(r.Files), "file"), bytesText(r.Bytes), to)
 	}
+	if r.ErrorRows > 0 {
+		added += fmt.Sprintf(". %s did not decode or fit; see the columns error and payload", countOf(r.ErrorRows, "row"))
+	}
 	_, err := fmt.Fprintf(a.out, "%s. Total so far: %s in %s.\n", added, countOf(r.TotalRows, "row"), countOf(r.TotalFiles, "file"))
 	return written(err)
 }

@@ -30,6 +30,8 @@ type pendingFile struct {
 	streamList
 	Rows   int64           `json:"rows"`
 	Cursor json.RawMessage `json:"cursor"`
+	// ErrorRows counts the rows that did not decode or fit.
+	ErrorRows int64 `json:"error_rows,omitempty"`
 	// PartsLost records errPartsLost, which the store no longer shows once the upload is deleted.
 	PartsLost bool `json:"parts_lost,omitempty"`
 }

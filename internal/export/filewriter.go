@@ -2,6 +2,7 @@ package export
 
 import (
 	"context"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -16,6 +17,8 @@ const (
 	batchRows = 1536
 	// batchCount lets the source read on while the encoder writes a row group, and the reverse while a chunk is decoded.
 	batchCount = 24
+	// tableBatchCount is lower, because the derived columns of a batch can take several times its bytes.
+	tableBatchCount = 8
 	// fixedBytes is counted for each row and header, so that empty ones also fill a batch or file.
 	fixedBytes = 40
 )
@@ -31,7 +34,7 @@ const (
 
 // encoder writes one file. It does not keep the rows.
 type encoder interface {
-	encode(rows []exportsource.Row) error
+	encode(rows []exportsource.Row, derived cells) error
 	close() error
 }
 
@@ -41,6 +44,9 @@ type batch struct {
 	headers []topic.Header
 	data    []byte
 	bytes   int
+
+	deriver  *deriver // nil in a plain export
+	deriving sync.WaitGroup
 }
 
 // keep copies a value, and keeps nil apart from empty.
@@ -80,6 +86,8 @@ type fileWriter struct {
 	rows, bytes int64
 	streams     streamSet
 	table       Table
+	format      Format
+	tally       tally // belongs to the goroutine while it runs
 
 	filling *batch
 	free    chan *batch
@@ -89,14 +97,18 @@ type fileWriter struct {
 }
 
 func newFileWriter(out stagingWriter, format Format, schema columns, table Table) *fileWriter {
-	w := &fileWriter{out: out, table: table, filling: &batch{}, free: make(chan *batch, batchCount)}
-	for range batchCount - 1 {
+	w := &fileWriter{out: out, table: table, format: format, filling: &batch{}, free: make(chan *batch, batchCount)}
+	batches := batchCount
+	if table != (Table{}) {
+		batches = tableBatchCount
+	}
+	for range batches - 1 {
 		w.free <- &batch{}
 	}
 	if format == Parquet {
-		w.encoder = newParquetEncoder(out, schema)
+		w.encoder = newParquetEncoder(out, schema, table.fields())
 	} else {
-		w.encoder = newNDJSONEncoder(out, schema)
+		w.encoder = newNDJSONEncoder(out, schema, table.fields())
 	}
 	return w
 }
@@ -110,7 +122,9 @@ func (w *fileWriter) add(row *exportsource.Row) error {
 		if err := w.drain(); err != nil {
 			return err
 		}
-		return w.encoder.encode([]exportsource.Row{*row})
+		alone := &batch{rows: []exportsource.Row{*row}}
+		w.startDeriving(alone)
+		return w.encode(alone)
 	}
 	w.filling.add(row)
 	w.filling.bytes += size
@@ -124,6 +138,7 @@ func (w *fileWriter) send() error {
 	if w.full == nil {
 		w.start()
 	}
+	w.startDeriving(w.filling)
 	w.full <- w.filling
 	select {
 	case w.filling = <-w.free:
@@ -133,16 +148,36 @@ func (w *fileWriter) send() error {
 	}
 }
 
+// startDeriving gives each batch its own goroutine, because deriving takes longer than reading or encoding.
+func (w *fileWriter) startDeriving(b *batch) {
+	if w.table == (Table{}) {
+		return
+	}
+	if b.deriver == nil {
+		b.deriver = newDeriver(w.table, w.format)
+	}
+	b.deriving.Go(func() { b.deriver.derive(b.rows) })
+}
+
+func (w *fileWriter) encode(b *batch) error {
+	if b.deriver == nil {
+		return w.encoder.encode(b.rows, nil)
+	}
+	b.deriving.Wait()
+	w.tally.add(b.deriver.tally)
+	return w.encoder.encode(b.rows, b.deriver.cells)
+}
+
 func (w *fileWriter) start() {
 	full := make(chan *batch, batchCount)
 	w.full = full
 	w.worker, w.failed = errgroup.WithContext(context.Background())
 	w.worker.Go(func() error {
 		for b := range full {
-			if err := w.encoder.encode(b.rows); err != nil {
+			if err := w.encode(b); err != nil {
 				return err
 			}
-			*b = batch{rows: b.rows[:0], headers: b.headers[:0], data: b.data[:0]}
+			b.rows, b.headers, b.data, b.bytes = b.rows[:0], b.headers[:0], b.data[:0], 0
 			w.free <- b
 		}
 		return nil
@@ -154,8 +189,12 @@ func (w *fileWriter) stop() error {
 		return nil
 	}
 	close(w.full)
+	err := w.worker.Wait()
+	for b := range w.full { // the goroutine leaves batches if it fails
+		b.deriving.Wait()
+	}
 	w.full = nil
-	return w.worker.Wait()
+	return err
 }
 
 // drain encodes every row that was added, and ends the goroutine.

@@ -111,8 +111,8 @@ func TestParquetWithLargeRows(t *testing.T) {
 
 func TestEncodersDoNotAllocatePerRow(t *testing.T) {
 	rows := records(1000)
-	for _, e := range []encoder{newParquetEncoder(io.Discard, topicColumns), newNDJSONEncoder(io.Discard, topicColumns)} {
-		if n := testing.AllocsPerRun(10, func() { wantErr(t, e.encode(rows), nil) }); n > 100 {
+	for _, e := range []encoder{newParquetEncoder(io.Discard, topicColumns, nil), newNDJSONEncoder(io.Discard, topicColumns, nil)} {
+		if n := testing.AllocsPerRun(10, func() { wantErr(t, e.encode(rows, nil), nil) }); n > 100 {
 			t.Errorf("%T: %.0f allocations for 1,000 rows", e, n)
 		}
 	}

@@ -4,11 +4,14 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"io"
+	"math"
 	"math/bits"
 	"slices"
 	"strconv"
 	"time"
 	"unicode/utf8"
+
+	"github.com/parquet-go/parquet-go"
 
 	"github.com/strandline/strandline/internal/export/exportsource"
 )
@@ -21,21 +24,31 @@ const pieceBytes = 48 << 10
 type ndjsonEncoder struct {
 	out    io.Writer
 	schema columns
+	names  []string // of the derived columns, each with its comma and colon
 	buffer []byte
 	err    error // of the first failed write
 
 	// Consecutive rows mostly share these.
 	stream     string
 	streamText []byte
+	clock      clockText
+}
+
+// clockText formats times, and remembers the latest second.
+type clockText struct {
 	second     int64
 	secondText []byte
 }
 
-func newNDJSONEncoder(out io.Writer, schema columns) *ndjsonEncoder {
-	return &ndjsonEncoder{out: out, schema: schema}
+func newNDJSONEncoder(out io.Writer, schema columns, derived []field) *ndjsonEncoder {
+	e := &ndjsonEncoder{out: out, schema: schema}
+	for _, f := range derived {
+		e.names = append(e.names, `,"`+string(appendEscaped(nil, []byte(f.name)))+`":`)
+	}
+	return e
 }
 
-func (e *ndjsonEncoder) encode(rows []exportsource.Row) error {
+func (e *ndjsonEncoder) encode(rows []exportsource.Row, derived cells) error {
 	for i := range rows {
 		row := &rows[i]
 		if row.Stream != e.stream {
@@ -43,10 +56,13 @@ func (e *ndjsonEncoder) encode(rows []exportsource.Row) error {
 		}
 		b := append(append(e.buffer, `{"stream":"`...), e.streamText...)
 		b = appendPosition(append(b, `","position":"`...), row.Pos)
-		e.buffer = e.appendTime(append(b, `","time":"`...), time.Unix(0, row.Time))
+		e.buffer = e.clock.append(append(b, `","time":"`...), time.Unix(0, row.Time))
 		e.putValue(`","payload":`, `,"payload_base64":`, row.Payload)
 		if e.schema != streamColumns {
 			e.putRecord(row)
+		}
+		for column, name := range e.names {
+			e.putCell(name, derived[column][i])
 		}
 		e.put("}\n")
 	}
@@ -56,11 +72,11 @@ func (e *ndjsonEncoder) encode(rows []exportsource.Row) error {
 
 func (e *ndjsonEncoder) put(text string) { e.buffer = append(e.buffer, text...) }
 
-func (e *ndjsonEncoder) appendTime(b []byte, t time.Time) []byte {
-	if e.secondText == nil || t.Unix() != e.second {
-		e.second, e.secondText = t.Unix(), t.UTC().AppendFormat(e.secondText[:0], "2006-01-02T15:04:05")
+func (c *clockText) append(b []byte, t time.Time) []byte {
+	if c.secondText == nil || t.Unix() != c.second {
+		c.second, c.secondText = t.Unix(), t.UTC().AppendFormat(c.secondText[:0], "2006-01-02T15:04:05")
 	}
-	b = append(append(b, e.secondText...), ".000000000"...)
+	b = append(append(b, c.secondText...), ".000000000"...)
 	putDigits(b, uint64(t.Nanosecond()))
 	return append(b, 'Z')
 }
@@ -86,6 +102,33 @@ func (e *ndjsonEncoder) putRecord(row *exportsource.Row) {
 	e.put("]")
 }
 
+func (e *ndjsonEncoder) putCell(name string, v parquet.Value) {
+	e.put(name)
+	switch v.Kind() {
+	case parquet.ByteArray:
+		e.putString(v.ByteArray(), appendEscaped)
+	case parquet.Int64:
+		e.buffer = strconv.AppendInt(e.buffer, v.Int64(), 10)
+	case parquet.Double:
+		e.buffer = appendFloat(e.buffer, v.Double())
+	case parquet.Boolean:
+		e.buffer = strconv.AppendBool(e.buffer, v.Boolean())
+	default:
+		e.put("null")
+	}
+}
+
+// appendFloat always writes a point or an exponent, so that no reader infers a column of integers.
+func appendFloat(b []byte, number float64) []byte {
+	switch magnitude := math.Abs(number); {
+	case magnitude >= 1e21 || magnitude != 0 && magnitude < 1e-6:
+		return strconv.AppendFloat(b, number, 'e', -1, 64)
+	case number == math.Trunc(number):
+		return strconv.AppendFloat(b, number, 'f', 1, 64)
+	}
+	return strconv.AppendFloat(b, number, 'f', -1, 64)
+}
+
 // putValue sets the first field for UTF-8, the second for other bytes, and neither for nil.
 func (e *ndjsonEncoder) putValue(textField, base64Field string, value []byte) {
 	text, other := value, []byte(nil)
@@ -102,6 +145,10 @@ func (e *ndjsonEncoder) putField(field string, value []byte, appendEncoded func(
 		e.put("null")
 		return
 	}
+	e.putString(value, appendEncoded)
+}
+
+func (e *ndjsonEncoder) putString(value []byte, appendEncoded func(dst, src []byte) []byte) {
 	e.put(`"`)
 	for piece := range slices.Chunk(value, pieceBytes) {
 		e.buffer = appendEncoded(e.buffer, piece)

@@ -75,29 +75,21 @@ const (
 	columnCount
 )
 
-// parquetWriter is a parquet.GenericWriter of any schema.
-type parquetWriter interface {
-	ColumnWriters() []*parquet.ColumnWriter
-	Size() int64
-	Flush() error
-	Close() error
-	File() parquet.FileView
-}
-
 // parquetEncoder writes whole columns, which needs no reflection and no allocation per row.
 type parquetEncoder struct {
-	out        io.Writer
-	buffer     *bufio.Writer // between writer and out
-	writer     parquetWriter
-	schema     columns
-	groupStart int64     // the file's size before the open row group
-	streams    streamSet // of that group
+	out          io.Writer
+	buffer       *bufio.Writer // between writer and out
+	writer       *parquet.Writer
+	schema       columns
+	firstDerived int       // the leaf column
+	groupStart   int64     // the file's size before the open row group
+	streams      streamSet // of that group
 
 	columns [columnCount][]parquet.Value
 	text    []byte // the bytes of this batch's strings
 }
 
-func newParquetEncoder(out io.Writer, schema columns) *parquetEncoder {
+func newParquetEncoder(out io.Writer, schema columns, derived []field) *parquetEncoder {
 	options := []parquet.WriterOption{
 		parquet.Compression(&fastSnappy{}), parquet.DataPageVersion(1), parquet.DataPageStatistics(false),
 		parquet.DefaultEncodingFor(parquet.ByteArray, &parquet.Plain), parquet.WriteBufferSize(0),
@@ -107,22 +99,21 @@ func newParquetEncoder(out io.Writer, schema columns) *parquetEncoder {
 	for _, column := range []string{"payload", "key", "headers.list.element.key", "headers.list.element.value"} {
 		options = append(options, parquet.SkipPageBounds(strings.Split(column, ".")...))
 	}
-	e := &parquetEncoder{out: out, buffer: bufio.NewWriter(out), schema: schema}
-	switch schema {
-	case topicColumns:
-		e.writer = parquet.NewGenericWriter[topicSchema](e.buffer, options...)
-	case mixedColumns:
-		e.writer = parquet.NewGenericWriter[mixedSchema](e.buffer, options...)
-	case streamColumns:
-		e.writer = parquet.NewGenericWriter[streamSchema](e.buffer, options...)
+	for _, f := range derived {
+		if f.kind == StringColumn {
+			options = append(options, parquet.SkipPageBounds(f.name))
+		}
 	}
+	e := &parquetEncoder{out: out, buffer: bufio.NewWriter(out), schema: schema}
+	e.writer = parquet.NewWriter(e.buffer, append(options, parquetSchema(schema, derived))...)
+	e.firstDerived = len(e.writer.ColumnWriters()) - len(derived)
 	return e
 }
 
 // encode writes the payloads and the other columns at the same time.
-func (e *parquetEncoder) encode(rows []exportsource.Row) error {
+func (e *parquetEncoder) encode(rows []exportsource.Row, derived cells) error {
 	var others errgroup.Group
-	others.Go(func() error { return e.writeOthers(rows) })
+	others.Go(func() error { return errors.Join(e.writeOthers(rows), e.writeDerived(derived)) })
 	if err := errors.Join(e.writePayloads(rows), others.Wait()); err != nil {
 		return err
 	}
@@ -140,6 +131,15 @@ func (e *parquetEncoder) writePayloads(rows []exportsource.Row) error {
 		values[i] = nullable(payloadColumn, rows[i].Payload, 0, 0)
 	}
 	return e.writeColumn(payloadColumn)
+}
+
+func (e *parquetEncoder) writeDerived(derived cells) error {
+	for i, w := range e.writer.ColumnWriters()[e.firstDerived:] {
+		if _, err := w.WriteRowValues(derived[i]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (e *parquetEncoder) writeOthers(rows []exportsource.Row) error {
@@ -164,7 +164,7 @@ func (e *parquetEncoder) writeOthers(rows []exportsource.Row) error {
 			e.putRecord(row)
 		}
 	}
-	for column := range e.writer.ColumnWriters() {
+	for column := range e.firstDerived {
 		if column == payloadColumn {
 			continue
 		}

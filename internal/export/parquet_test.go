@@ -24,8 +24,8 @@ func parquetRows(t *testing.T, data []byte) []parquet.Row {
 
 func TestPrefixKeepsTombstones(t *testing.T) {
 	var out bytes.Buffer
-	e := newParquetEncoder(&out, streamColumns)
-	wantErr(t, e.encode(records(2)), nil)
+	e := newParquetEncoder(&out, streamColumns, nil)
+	wantErr(t, e.encode(records(2), nil), nil)
 	wantErr(t, e.close(), nil)
 	rows := parquetRows(t, out.Bytes())
 	if !rows[0][payloadColumn].IsNull() || rows[1][payloadColumn].IsNull() {
@@ -38,8 +38,8 @@ func TestPrefixKeepsTheFieldsOfRecords(t *testing.T) {
 	rows[0].InTopic, rows[1].Key, rows[1].Headers = true, nil, nil
 	rows[0].Key = []byte("k")
 	var file, lines bytes.Buffer
-	for _, e := range []encoder{newParquetEncoder(&file, mixedColumns), newNDJSONEncoder(&lines, mixedColumns)} {
-		wantErr(t, e.encode(rows), nil)
+	for _, e := range []encoder{newParquetEncoder(&file, mixedColumns, nil), newNDJSONEncoder(&lines, mixedColumns, nil)} {
+		wantErr(t, e.encode(rows, nil), nil)
 		wantErr(t, e.close(), nil)
 	}
 	got := parquetRows(t, file.Bytes())

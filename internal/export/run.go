@@ -26,6 +26,8 @@ type Report struct {
 	Rows  int64    `json:"rows"`
 	Bytes int64    `json:"bytes"`
 	Files []string `json:"files"`
+	// ErrorRows counts those of Rows that did not decode or fit.
+	ErrorRows int64 `json:"error_rows"`
 	// TotalRows and TotalFiles cover all runs of this part.
 	TotalRows  int64 `json:"total_rows"`
 	TotalFiles int64 `json:"total_files"`
@@ -46,6 +48,7 @@ type run struct {
 	cursor  exportsource.Cursor
 	file    *fileWriter // nil between files
 	report  Report
+	tally   tally // of the files that this run wrote
 
 	cannotClean bool // the store refuses to list or abort uploads
 }
@@ -86,6 +89,9 @@ func Run(ctx context.Context, from Source, to Destination, o Options) (Report, e
 	unexpected := errors.Is(err, ErrDamaged) || errors.Is(err, ErrMissingFile) || errors.Is(err, objstore.ErrNotFound)
 	if unexpected && l.superseded(ctx) {
 		err = ErrBusy
+	}
+	for _, message := range r.tally.warnings(o.Columns) {
+		o.Warn(message)
 	}
 	r.report.TotalRows, r.report.TotalFiles = l.state.Rows, l.state.Files
 	return r.report, err
@@ -239,6 +245,8 @@ func (r *run) finishFile(ctx context.Context) error {
 	if err != nil {
 		return r.writeError(err)
 	}
+	file.ErrorRows = r.file.tally.errorRows
+	r.tally.add(r.file.tally)
 	r.file = nil
 	if err := r.ledger.add(ctx, file); err != nil {
 		return err
@@ -249,6 +257,7 @@ func (r *run) finishFile(ctx context.Context) error {
 
 func (r *run) count(file pendingFile) {
 	r.report.Rows += file.Rows
+	r.report.ErrorRows += file.ErrorRows
 	r.report.Bytes += file.Size
 	r.report.Files = append(r.report.Files, r.ledger.lastFile())
 }

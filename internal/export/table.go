@@ -182,6 +182,8 @@ const errorName = "error"
 type field struct {
 	name string
 	kind ColumnType
+	// repeats marks strings with few distinct values.
+	repeats bool
 }
 
 // fields returns the derived columns in the order of the file. The last one is errorName.
@@ -195,5 +197,5 @@ func (t Table) fields() (fields []field) {
 	for _, c := range t.Columns.list() {
 		fields = append(fields, field{name: c.Name, kind: c.Type})
 	}
-	return append(fields, field{name: errorName, kind: StringColumn})
+	return append(fields, field{name: errorName, kind: StringColumn, repeats: true})
 }

@@ -103,7 +103,7 @@ var schema = [...][recordEventName + 1]fieldType{
 
 // checker validates messages against the schema.
 type checker struct {
-	requireUTF8 bool
+	requireUTF8, refuseUnknown bool
 }
 
 func (c checker) isValid(message []byte, of fieldType, depth int) bool {
@@ -122,7 +122,7 @@ func (c checker) isValid(message []byte, of fieldType, depth int) bool {
 		var valid bool
 		switch hasBytes := f.wireType == bytesType; expected {
 		case unknownField:
-			valid = true
+			valid = !c.refuseUnknown
 		case varintField:
 			valid = f.wireType == varintType
 		case fixed32Field:

@@ -1,0 +1,200 @@
+package rowformat
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"time"
+	"unicode/utf8"
+
+	"github.com/strandline/strandline/internal/base/timetext"
+)
+
+// The errors do not quote the value, which can be large.
+var (
+	errInvalidText = errors.New("the string is not valid UTF-8")
+	errSurrogate   = errors.New("the string has half of a surrogate pair")
+	errFraction    = errors.New("the number has a fraction")
+	errIntRange    = errors.New("the number is out of range for int64")
+	errFloatRange  = errors.New("the number is out of range for float64")
+	errInexact     = errors.New("float64 cannot hold the integer exactly")
+	errNotTime     = errors.New("the value is not a valid time, such as 2027-01-04T15:04:05Z, or a Unix time")
+	errTimeRange   = errors.New("the time is outside the years 1 to 9999")
+)
+
+// Field is a valid JSON value other than null. Its methods return an error instead of another value.
+type Field []byte
+
+func (f Field) isNumber() bool { return f[0] == '-' || f[0]-'0' <= 9 }
+
+func (f Field) wrongType(want string) error {
+	found := "a number"
+	switch f[0] {
+	case '"':
+		found = "a string"
+	case 't', 'f':
+		found = "a boolean"
+	case '{':
+		found = "an object"
+	case '[':
+		found = "an array"
+	}
+	return errors.New("the value is " + found + ", not " + want)
+}
+
+// Text returns the content of a string. It points into f, or into what it appends to scratch.
+func (f Field) Text(scratch *[]byte) ([]byte, error) {
+	if f[0] != '"' {
+		return nil, f.wrongType("a string")
+	}
+	text := f[1 : len(f)-1]
+	if !utf8.Valid(text) {
+		return nil, errInvalidText
+	}
+	if bytes.IndexByte(text, '\\') < 0 {
+		return text, nil
+	}
+	start := len(*scratch)
+	*scratch = appendUnescaped(*scratch, text)
+	text = (*scratch)[start:]
+	if bytes.Contains(text, []byte("\uFFFD")) && replaced(f, string(text)) {
+		return nil, errSurrogate
+	}
+	return text, nil
+}
+
+// Bool returns true or false.
+func (f Field) Bool() (bool, error) {
+	if f[0] != 't' && f[0] != 'f' {
+		return false, f.wrongType("a boolean")
+	}
+	return f[0] == 't', nil
+}
+
+// smallInteger reads a number of at most 18 digits without a point or an exponent.
+func smallInteger(number []byte) (n int64, ok bool) {
+	digits := number
+	if number[0] == '-' {
+		digits = number[1:]
+	}
+	if len(digits) > 18 {
+		return 0, false
+	}
+	for _, c := range digits {
+		if c-'0' > 9 {
+			return 0, false
+		}
+		n = 10*n + int64(c-'0')
+	}
+	if number[0] == '-' {
+		return -n, true
+	}
+	return n, true
+}
+
+// Int64 accepts every spelling of an integer, such as 1.0 and 1e3.
+func (f Field) Int64() (int64, error) {
+	if !f.isNumber() {
+		return 0, f.wrongType("an integer")
+	}
+	if n, ok := smallInteger(f); ok {
+		return n, nil
+	}
+	var buffer [32]byte
+	decimal := appendDecimal(buffer[:0], f)
+	if bytes.Contains(decimal, []byte("e-")) {
+		return 0, errFraction
+	}
+	n, err := strconv.ParseInt(string(decimal), 10, 64)
+	if err != nil {
+		return 0, errIntRange
+	}
+	return n, nil
+}
+
+// Float64 returns the nearest float to a number with a fraction or an exponent. An integer must be exact.
+func (f Field) Float64() (float64, error) {
+	if !f.isNumber() {
+		return 0, f.wrongType("a number")
+	}
+	number, err := strconv.ParseFloat(string(f), 64)
+	if err != nil {
+		return 0, errFloatRange
+	}
+	if number != 0 && math.Abs(number) < 1<<53 {
+		return number, nil
+	}
+	mantissa, hasExponent := []byte(f), false
+	if at := bytes.IndexAny(f, "eE"); at >= 0 {
+		mantissa, hasExponent = f[:at], true
+	}
+	whole, fraction, _ := bytes.Cut(mantissa, []byte("."))
+	isInteger := !hasExponent && len(bytes.Trim(fraction, "0")) == 0
+	switch {
+	case number == 0 && bytes.ContainsAny(mantissa, "123456789"):
+		return 0, errFloatRange
+	case number != 0 && isInteger && strconv.FormatFloat(number, 'f', 0, 64) != string(whole):
+		return 0, errInexact
+	}
+	return number, nil
+}
+
+// Time accepts the strings and numbers that a Decoder's TimeField can hold.
+func (f Field) Time() (time.Time, error) {
+	text := []byte(f)
+	switch {
+	case f[0] == '"':
+		text = unquote(f)
+	case !f.isNumber():
+		return time.Time{}, f.wrongType("a time")
+	}
+	t, common := commonTime(text)
+	if !common {
+		var err error
+		t, _, err = timetext.ParseTime(string(text))
+		if errors.Is(err, timetext.ErrRange) {
+			return t, fmt.Errorf("the time is invalid: %w", err)
+		}
+		if err != nil {
+			return t, errNotTime
+		}
+	}
+	const firstSecond, lastSecond = -62135596800, 253402300799
+	if t.Unix() < firstSecond || t.Unix() > lastSecond {
+		return t, errTimeRange
+	}
+	return t, nil
+}
+
+// commonTime reads the most common forms as timetext.ParseTime does, but without an allocation.
+func commonTime(text []byte) (t time.Time, ok bool) {
+	const dateBytes = len(time.DateOnly)
+	var buffer [len(time.RFC3339Nano)]byte
+	if len(text) < dateBytes || len(text) > len(buffer) {
+		return t, false
+	}
+	// The Unix times from 2001 to 2033 start with a one.
+	if n, isInteger := smallInteger(text); isInteger && text[0] == '1' {
+		switch len(text) {
+		case 10:
+			return time.Unix(n, 0), true
+		case 13:
+			return time.UnixMilli(n), true
+		case 16:
+			return time.UnixMicro(n), true
+		}
+	}
+	if len(text) < len(time.DateTime) || text[dateBytes] != 'T' && text[dateBytes] != ' ' {
+		return t, false
+	}
+	standard := append(buffer[:0], text...)
+	standard[dateBytes] = 'T'
+	last, sign := text[len(text)-1], text[len(text)-len("+00:00")]
+	if hasZone := last == 'Z' || sign == '+' || sign == '-'; !hasZone {
+		standard = append(standard, 'Z')
+	}
+	err := t.UnmarshalText(standard)
+	return t, err == nil
+}
