@@ -98,6 +98,7 @@ func (r *flagReview) checkService() {
 	if !slices.ContainsFunc(os.Environ(), func(pair string) bool { return strings.HasPrefix(pair, "OTEL_") }) {
 		r.ignoredWithout("telemetry-otlp", "telemetry-interval")
 	}
+	r.refusingIf(true).ignoredWith("otlp-stream", "otlp-stream-attribute")
 	if r.on("otlp-keep-repeats") {
 		r.refusingIf(true).ignoredWith("otlp-deduplicate", "otlp-keep-repeats")
 	}

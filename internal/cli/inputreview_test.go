@@ -115,6 +115,7 @@ func TestInputThatDecidesTheFateOfDataIsRefused(t *testing.T) {
 		"transactions abort id --number 0":        "--number",
 
 		"topology set --retention keep --retain-age 1h":               "--retain-age has no effect",
+		"up --otlp-stream {a} --otlp-stream-attribute b":              "--otlp-stream-attribute has no effect",
 		"up --otlp-keep-repeats --otlp-deduplicate":                   "--otlp-keep-repeats has no effect",
 		"cat s " + configFlag(t, "limit: 010"):                        "settings.yaml:1: limit 010",
 		"token new n " + configFlag(t, "streams: []"):                 "streams is empty",

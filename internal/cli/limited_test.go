@@ -9,10 +9,8 @@ import (
 	"go.opentelemetry.io/collector/pdata/plog"
 	"go.opentelemetry.io/collector/pdata/plog/plogotlp"
 	"google.golang.org/grpc"
-	grpccodes "google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/status"
 
 	"github.com/strandline/strandline/segment"
 )
@@ -109,14 +107,15 @@ func TestLimitedTokenThroughTwoWriters(t *testing.T) {
 			return plogotlp.NewExportRequestFromLogs(logs)
 		}
 		ctx, logs := metadata.AppendToOutgoingContext(t.Context(), "authorization", "Bearer "+k.tokens["team"]), teamStream("team/logs", 3)
-		if _, err := plogotlp.NewGRPCClient(conn).Export(ctx, request(foreign)); status.Code(err) != grpccodes.PermissionDenied {
-			t.Errorf("only a foreign stream: %v", err)
-		}
-		if got, err := plogotlp.NewGRPCClient(conn).Export(ctx, request(foreign, logs)); err != nil || got.PartialSuccess().RejectedLogRecords() != 1 {
-			t.Fatalf("a foreign stream and its own: %v", err)
+		moved := teamStream("team/api", 3)
+		service := strings.TrimPrefix(moved, "team/")
+		got, err := plogotlp.NewGRPCClient(conn).Export(ctx, request(foreign, logs, service))
+		stopOnError(t, err)
+		if rejected := got.PartialSuccess().RejectedLogRecords(); rejected != 0 {
+			t.Fatalf("%d records were rejected", rejected)
 		}
 		// The owner recognises the retry only if the first attempt reached it with the sender's token.
-		body, err := request(foreign, logs).MarshalProto()
+		body, err := request(foreign, logs, service).MarshalProto()
 		stopOnError(t, err)
 		retry, err := http.NewRequestWithContext(t.Context(), http.MethodPost, far.url+"/v1/logs", strings.NewReader(string(body)))
 		stopOnError(t, err)
@@ -124,8 +123,10 @@ func TestLimitedTokenThroughTwoWriters(t *testing.T) {
 		resp, err := http.DefaultClient.Do(retry)
 		stopOnError(t, err)
 		stopOnError(t, resp.Body.Close())
-		if r := as("team", "", "cat --ndjson "+logs); resp.StatusCode != 200 || strings.Count(r.out, "\n") != 1 {
-			t.Errorf("the retry: %s; rows: %s%s", resp.Status, r.out, r.err)
+		for _, stream := range []string{logs, moved, "team/" + foreign} {
+			if r := as("team", "", "cat --ndjson "+stream); resp.StatusCode != 200 || strings.Count(r.out, "\n") != 1 {
+				t.Errorf("the retry: %s; rows of %s: %s%s", resp.Status, stream, r.out, r.err)
+			}
 		}
 		as("root", "", "cat "+foreign).wantOut(t, "secret")
 	})

@@ -20,7 +20,7 @@ import (
 // otlpFlags are the knobs of logs that come by OTLP: POST /v1/logs, and gRPC.
 type otlpFlags struct {
 	grpc, attribute, stream  string
-	ack                      string
+	template, ack            string
 	keepRepeats, deduplicate bool
 	maxBody                  sizeFlag
 	caller                   callerFlags
@@ -28,8 +28,9 @@ type otlpFlags struct {
 
 func (o *otlpFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&o.grpc, "otlp-grpc", "", "listen address for OTLP logs over gRPC, such as 127.0.0.1:4317 (default: only HTTP, at POST /v1/logs)")
+	f.StringVar(&o.template, "otlp-stream", "", "template that names a log record's stream from its attributes, such as logs/{service.namespace}/{service.name}; overrides --otlp-stream-attribute")
 	f.StringVar(&o.attribute, "otlp-stream-attribute", otlp.DefaultAttribute, "attribute that names a log record's stream; looked up on the resource, then the scope, then the record")
-	f.StringVar(&o.stream, "otlp-default-stream", otlp.DefaultStream, "stream for log records without the stream attribute")
+	f.StringVar(&o.stream, "otlp-default-stream", otlp.DefaultStream, "stream for log records with none of the naming attributes; the default goes under the prefix of --otlp-stream")
 	f.StringVar(&o.ack, "otlp-ack", "", "acknowledgement level for OTLP requests: local, mirrored or shared (default: same as --ack)")
 	o.maxBody = otlp.MaxBodyBytes
 	f.Var(&o.maxBody, "otlp-max-body", "largest OTLP request after decompression, over HTTP and gRPC, 1KiB to 256MiB")
@@ -56,6 +57,9 @@ func (o *otlpFlags) validate(listen *listenFlags) error {
 	if o.attribute == "" {
 		errs = append(errs, errors.New("--otlp-stream-attribute must not be empty"))
 	}
+	if _, err := o.streamTemplate(); err != nil {
+		errs = append(errs, err)
+	}
 	if err := segment.CheckStream(o.stream); err != nil {
 		errs = append(errs, fmt.Errorf("--otlp-default-stream: %w", err))
 	}
@@ -63,6 +67,17 @@ func (o *otlpFlags) validate(listen *listenFlags) error {
 		errs = append(errs, fmt.Errorf("--otlp-ack %q: use local, mirrored or shared", o.ack))
 	}
 	return errors.Join(append(errs, o.caller.validate())...)
+}
+
+func (o *otlpFlags) streamTemplate() (otlp.Template, error) {
+	if o.template == "" {
+		return otlp.AttributeTemplate(o.attribute), nil
+	}
+	template, err := otlp.ParseTemplate(o.template)
+	if err != nil {
+		return otlp.Template{}, fmt.Errorf("--otlp-stream %q: %w; use a template such as 'logs/{service.namespace}/{service.name}'", o.template, err)
+	}
+	return template, nil
 }
 
 // logs is what takes OTLP logs in this process: its own shards' here, others' at their owners.
@@ -75,10 +90,14 @@ type logs struct {
 // openLogs wires the receiver; nothing is served by it yet.
 func (s *service) openLogs() (_ *logs, err error) {
 	o := &s.flags.otlp
+	template, err := o.streamTemplate()
+	if err != nil {
+		return nil, err
+	}
 	l := &logs{service: s}
 	l.Receiver, err = otlp.New(otlp.Deps{
-		Append: otlp.AppendTo(s.broker, localtier.Ack(o.ack)), Ready: l.ready, Attribute: o.attribute, Stream: o.stream, KeepRepeats: o.keepRepeats && !o.deduplicate, Logger: s.log,
-		Account: otlp.AccountIn(s.broker), BodyBytes: int64(o.maxBody), MemoryBytes: memlimit.Current().Share(4, otlp.MaxMemory),
+		Append: otlp.AppendTo(s.broker, localtier.Ack(o.ack)), Ready: l.ready, Template: template, Stream: o.stream, KeepRepeats: o.keepRepeats && !o.deduplicate, Logger: s.log,
+		Account: otlp.AccountIn(s.broker), Prefixes: otlp.PrefixesIn(s.broker), BodyBytes: int64(o.maxBody), MemoryBytes: memlimit.Current().Share(4, otlp.MaxMemory),
 	})
 	return l, err
 }

@@ -310,11 +310,12 @@ func postLogs(t *testing.T, base string, logs plog.Logs) *http.Response {
 func TestOTLPUsage(t *testing.T) {
 	dir := t.TempDir()
 	for text, args := range map[string][]string{
-		"--otlp-grpc":             {"--otlp-grpc", "localhost"},
-		"not loopback":            {"--otlp-grpc", "0.0.0.0:4317"},
-		"--otlp-stream-attribute": {"--otlp-stream-attribute", ""},
-		"--otlp-default-stream":   {"--otlp-default-stream", "~x"},
-		"mirrored or shared":      {"--otlp-ack", "soon"},
+		"--otlp-grpc":               {"--otlp-grpc", "localhost"},
+		"not loopback":              {"--otlp-grpc", "0.0.0.0:4317"},
+		"--otlp-stream-attribute":   {"--otlp-stream-attribute", ""},
+		"--otlp-stream \"logs/{a\"": {"--otlp-stream", "logs/{a"},
+		"--otlp-default-stream":     {"--otlp-default-stream", "~x"},
+		"mirrored or shared":        {"--otlp-ack", "soon"},
 	} {
 		cli(t, "", append([]string{"up", "--dir", dir}, args...)...).want(t, exitUsage, text)
 	}

@@ -40,6 +40,14 @@ func AccountIn(b *broker.Broker) func(token string) *access.Account {
 	return func(token string) *access.Account { return b.As(broker.Caller{Token: token}).Account() }
 }
 
+// PrefixesIn returns a Deps.Prefixes.
+func PrefixesIn(b *broker.Broker) func(token string) (access.Prefixes, error) {
+	return func(token string) (access.Prefixes, error) {
+		rights, err := b.As(broker.Caller{Token: token}).Rights(access.Append)
+		return rights.Streams, err
+	}
+}
+
 // ownerQuotaPoll is the pause before appends are sent again to an owner at which the token is over its rate.
 const ownerQuotaPoll = 250 * time.Millisecond
 

@@ -17,7 +17,7 @@
 //	survey.go     what a request will take in memory (for protobuf, see package otlpconvert)
 //	memory.go     the bound on all requests under way
 //	rows.go       records to rows: payload, time, stream
-//	name.go       a stream's name out of an attribute
+//	namer.go      a record's stream, from template.go and the sender's token; name.go maps invalid names
 //	write.go      one append a stream, and the identity that makes a retry harmless
 //	verdict.go    errors on the wire: what a sender may try again
 //	counts.go     what was taken, for telemetry

@@ -42,10 +42,12 @@ type Deps struct {
 	Account func(token string) *access.Account
 	// Ready says whether appends are taken, for the health service; nil: they are.
 	Ready func() error
-	// Attribute names the stream, DefaultAttribute: of the resource, else the scope, else
-	// the record. Records without it go to Stream.
-	Attribute string
-	Stream    string
+	// Prefixes returns the prefixes of the streams that a token may append to. If it is nil, no token is limited.
+	Prefixes func(token string) (access.Prefixes, error)
+	// Template names the streams, by default after DefaultAttribute. Records with none of its attributes
+	// go to Stream, by default DefaultStream under the template's prefix.
+	Template Template
+	Stream   string
 	// KeepRepeats appends a request again that was taken already, instead of taking it for
 	// the retry of a sender that never got its answer.
 	KeepRepeats bool
@@ -75,11 +77,14 @@ func New(d Deps) (*Receiver, error) {
 	if d.Append == nil {
 		return nil, errors.New("otlp: no Append")
 	}
-	if d.Attribute == "" {
-		d.Attribute = DefaultAttribute
+	if d.Template.isZero() {
+		d.Template = AttributeTemplate(DefaultAttribute)
 	}
-	if d.Stream == "" {
-		d.Stream = DefaultStream
+	if d.Stream == "" || d.Stream == DefaultStream {
+		d.Stream = d.Template.prefix + DefaultStream
+	}
+	if d.Prefixes == nil {
+		d.Prefixes = func(string) (access.Prefixes, error) { return nil, nil }
 	}
 	if err := segment.CheckStream(d.Stream); err != nil {
 		return nil, fmt.Errorf("default stream: %w", err)
@@ -134,9 +139,14 @@ func (r *Receiver) end(ctx context.Context, n int, no rejected, err error) {
 // exceed one window, it then decodes the body again, and appends one window at a time.
 func (r *Receiver) store(ctx context.Context, token string, in request, mine *share) (records int, _ rejected, _ error) {
 	mine.received = int64(len(in.body))
+	// The prefixes are read once, so that both passes give the same names.
+	allowed, err := r.Prefixes(token)
+	if err != nil {
+		return 0, rejected{}, err
+	}
 	now, w := r.Now(), r.newWriting(token)
 	pass := func(full func([]*group) error) (*decoder, error) {
-		s := &sorter{attribute: r.Attribute, dflt: r.Stream, largest: r.largest, now: now, of: map[string]*group{}}
+		s := &sorter{namer: newNamer(r.Template, r.Stream, allowed), largest: r.largest, now: now, of: map[string]*group{}}
 		d := &decoder{syntax: in.syntax, sorter: s, mine: mine, full: full}
 		return d, d.run(ctx, in.body)
 	}

@@ -1,7 +1,6 @@
 package otlp
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"time"
@@ -42,9 +41,9 @@ type group struct {
 
 // sorter turns records into groups.
 type sorter struct {
-	attribute, dflt string
-	largest         int // record, as a row
-	now             time.Time
+	namer   *namer
+	largest int // record, as a row
+	now     time.Time
 
 	groups   []*group // in order of their first record
 	of       map[string]*group
@@ -53,9 +52,8 @@ type sorter struct {
 	rejected rejected
 
 	// shell holds the current resource, scope and record.
-	shell               plog.Logs
-	record              plog.LogRecord
-	byResource, byScope string // the streams that they name
+	shell  plog.Logs
+	record plog.LogRecord
 }
 
 // rejected counts the records that can never be taken, and says why of the first.
@@ -75,16 +73,15 @@ func (r *rejected) add(n int, format string, args ...any) {
 
 // startResource moves a resource without scopes into the shell.
 func (s *sorter) startResource(rl plog.ResourceLogs) {
-	s.byResource, s.shell = s.name(rl.Resource().Attributes()), plog.NewLogs()
+	s.namer.startResource(rl.Resource().Attributes())
+	s.shell = plog.NewLogs()
 	rl.MoveTo(s.shell.ResourceLogs().AppendEmpty())
 	s.shell.ResourceLogs().At(0).ScopeLogs().AppendEmpty()
 }
 
 // startScope moves a scope without records into the shell.
 func (s *sorter) startScope(sl plog.ScopeLogs) {
-	if s.byScope = s.byResource; s.byScope == "" {
-		s.byScope = s.name(sl.Scope().Attributes())
-	}
+	s.namer.startScope(sl.Scope().Attributes())
 	to := s.shell.ResourceLogs().At(0).ScopeLogs().At(0)
 	sl.MoveTo(to)
 	s.record = to.LogRecords().AppendEmpty()
@@ -92,10 +89,7 @@ func (s *sorter) startScope(sl plog.ScopeLogs) {
 
 // addRecord makes a row of a record of the current scope.
 func (s *sorter) addRecord(r plog.LogRecord) error {
-	stream := s.byScope
-	if stream == "" {
-		stream = cmp.Or(s.name(r.Attributes()), s.dflt)
-	}
+	stream := s.namer.streamOf(r.Attributes())
 	at, timed := timeOf(r, s.now)
 	r.MoveTo(s.record)
 	payload, err := plogotlp.NewExportRequestFromLogs(s.shell).MarshalProto()
@@ -112,15 +106,6 @@ func (s *sorter) take() []*group {
 	groups := s.groups
 	s.groups, s.of, s.held = nil, map[string]*group{}, 0
 	return groups
-}
-
-// name is the stream that attributes name; "" if they do not.
-func (s *sorter) name(attributes pcommon.Map) string {
-	v, ok := attributes.Get(s.attribute)
-	if !ok {
-		return ""
-	}
-	return StreamName(v.AsString())
 }
 
 // timeOf is a record's own time, else when it was observed, else now.

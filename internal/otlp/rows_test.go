@@ -90,7 +90,7 @@ func TestStreams(t *testing.T) {
 	number.ScopeLogs().AppendEmpty().LogRecords().AppendEmpty().Body().SetStr("7")
 
 	l := newLog()
-	r := receiver(t, l, func(d *Deps) { d.Attribute, d.Stream = "tenant", "rest" })
+	r := receiver(t, l, func(d *Deps) { d.Template, d.Stream = AttributeTemplate("tenant"), "rest" })
 	if w := post(r, asProtobuf, protobuf(t, logs)); w.Code != http.StatusOK {
 		t.Fatal(w.Code, w.Body)
 	}

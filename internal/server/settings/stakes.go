@@ -28,7 +28,7 @@ func Decisive() []string {
 		"retention", "retain-rows", "retain-bytes", "retain-age", "retain-segments", "retain-segment-size", "min-retained-segments",
 		// What is stored, and how durably.
 		"ack", "otlp-ack", "min-ack", "producer", "sequence", "if-last", "key-field", "time-field", "default-stream", "strict",
-		"otlp-deduplicate", "otlp-keep-repeats",
+		"otlp-deduplicate", "otlp-keep-repeats", "otlp-stream",
 	}
 }
 

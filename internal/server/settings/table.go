@@ -119,6 +119,7 @@ func owning() []Knob {
 		{Name: "kafka-offsets-retention", Unit: unitDuration, Class: Tunable, Least: "1h", Below: "59m"},
 		{Name: "kafka-partitions", Unit: unitCount, Class: Tunable, Least: "1", Below: "0", Most: "10000", Above: "10001"},
 		{Name: "otlp-grpc", Unit: unitAddress, Class: Tunable, Range: "loopback, unless there is authentication and TLS, or --allow-remote", Above: "0.0.0.0:1"},
+		{Name: "otlp-stream", Unit: unitWord, Class: Tunable, Range: "text with attribute names in braces", Above: "logs/{service.name"},
 		{Name: "otlp-stream-attribute", Unit: unitWord, Class: Tunable, Range: "an attribute name"},
 		{Name: "otlp-default-stream", Unit: unitWord, Class: Tunable, Range: "a stream name", Above: "~audit/0"},
 		{Name: "otlp-ack", Unit: unitWord, Class: Tunable, Range: "local, mirrored, shared", Above: "maybe"},
