@@ -12,6 +12,8 @@ const (
 	severityWidth = len("ERROR")
 	// absent stands for a missing severity or service, so that the body is always the fourth field.
 	absent = '-'
+	// maxServiceBytes bounds what is repeated for each record of a resource.
+	maxServiceBytes = 256
 
 	red    = "\x1b[31m"
 	yellow = "\x1b[33m"
@@ -68,7 +70,13 @@ func (r *Record) appendService(dst []byte) []byte {
 	if service.Kind == Empty {
 		return append(dst, absent)
 	}
-	return service.appendWord(dst)
+	if len(service.bytes) <= maxServiceBytes {
+		return service.appendWord(dst)
+	}
+	if service.Kind == String {
+		dst = appendWord(dst, service.bytes[:maxServiceBytes])
+	}
+	return append(dst, "…"...)
 }
 
 // appendBody appends the line's body. Bytes are shown like a string, because they are usually text.

@@ -25,6 +25,8 @@ type Resource struct {
 	SchemaURL         []byte
 	// HasEntities reports whether AppendEntitiesJSON has anything to list.
 	HasEntities bool
+
+	service Value
 }
 
 // Scope describes the library that emitted a record.
@@ -33,15 +35,24 @@ type Scope struct {
 	Attributes        Attributes
 	DroppedAttributes uint32
 	SchemaURL         []byte
+
+	service Value
 }
+
+// serviceKey is looked up once per resource and scope, because many records may share them.
+const serviceKey = "service.name"
 
 // Service returns service.name from the resource, the scope or the record, in the order in which the
 // receiver looks for it. Its kind is Empty if there is none.
 func (r *Record) Service() Value {
-	for _, attributes := range [...]Attributes{r.Resource.Attributes, r.Scope.Attributes, r.Attributes} {
-		if name := attributes.Get("service.name"); !name.isBlank() {
-			return name
-		}
+	if !r.Resource.service.isBlank() {
+		return r.Resource.service
+	}
+	if !r.Scope.service.isBlank() {
+		return r.Scope.service
+	}
+	if name := r.Attributes.Get(serviceKey); !name.isBlank() {
+		return name
 	}
 	return Value{}
 }
@@ -118,6 +129,7 @@ func decodeResource(resourceLogs []byte) Resource {
 			resource.HasEntities = true
 		}
 	}
+	resource.service = resource.Attributes.Get(serviceKey)
 	return resource
 }
 
@@ -134,5 +146,6 @@ func decodeScope(scopeLogs []byte) Scope {
 			scope.DroppedAttributes = uint32(f.integer)
 		}
 	}
+	scope.service = scope.Attributes.Get(serviceKey)
 	return scope
 }

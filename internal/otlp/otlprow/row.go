@@ -1,6 +1,12 @@
 package otlprow
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+)
+
+// maxRecords bounds the text that one row becomes, because an empty record takes only two bytes.
+const maxRecords = 1 << 18
 
 // ErrNotLogs is returned for a payload that is not OTLP logs in protobuf, or that holds no record.
 var ErrNotLogs = errors.New("not an OTLP log record")
@@ -19,6 +25,9 @@ func Parse(payload []byte) (Row, error) {
 	}
 	if records == 0 || !(checker{}).isValid(payload, requestMessage, 0) {
 		return Row{}, ErrNotLogs
+	}
+	if records > maxRecords {
+		return Row{}, fmt.Errorf("the row has %d OTLP log records, at most %d", records, maxRecords)
 	}
 	return Row{payload: payload, records: records}, nil
 }

@@ -254,6 +254,33 @@ func TestValidUTF8IgnoresBytes(t *testing.T) {
 	}
 }
 
+func TestARowBecomesBoundedText(t *testing.T) {
+	resource := nested([]protowire.Number{1, 1}, text(serviceKey, 1), text(strings.Repeat("s", 1<<20), 2, 1))
+	withRecords := func(n int) []byte {
+		return nested([]protowire.Number{1}, resource, nested([]protowire.Number{2}, bytes.Repeat(text("", 2), n)))
+	}
+	record := parse(t, withRecords(maxRecords)).First()
+	if line := record.AppendLine(nil, LineOptions{}); len(line) > 2*maxServiceBytes || !bytes.HasSuffix(line, []byte("s…")) {
+		t.Errorf("the line has %d bytes", len(line))
+	}
+	if _, err := Parse(withRecords(maxRecords + 1)); err == nil {
+		t.Error("a row with too many records was accepted")
+	}
+}
+
+func TestServiceOfResourceScopeOrRecord(t *testing.T) {
+	named := func(name string, path ...protowire.Number) []byte {
+		return nested(path, text(serviceKey, 1), text(name, 2, 1))
+	}
+	for want, names := range map[string][3]string{"r": {"r", "s", "l"}, "s": {"", "s", "l"}, "l": {"", "", "l"}, "": {}} {
+		scope := nested([]protowire.Number{2}, named(names[1], 1, 3), named(names[2], 2, 6))
+		record := parse(t, nested([]protowire.Number{1}, named(names[0], 1, 1), scope)).First()
+		if got := record.Service(); string(got.Bytes()) != want || (got.Kind == Empty) != (want == "") {
+			t.Errorf("%q: %+v", names, got)
+		}
+	}
+}
+
 func TestEntitiesAsJSON(t *testing.T) {
 	entity := nested([]protowire.Number{1, 3}, text("host", 2), text("host.id", 3), text("host.name", 3))
 	resource := parse(t, nested([]protowire.Number{1}, entity, text("", 2, 2))).First().Resource
