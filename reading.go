@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -17,6 +18,7 @@ type reading struct {
 	db      *DB
 	stream  string
 	options ReadOptions
+	filter  *rowformat.Filter // may be nil
 	yield   func(Row, error) bool
 
 	rest *broker.Range // what remains to be read; nil before the first attempt
@@ -42,6 +44,13 @@ func (r *reading) attempt(ctx context.Context, s *broker.Session) error {
 	}
 	var last segment.Token
 	defer func() { r.resumeAfter(last) }()
+	if r.filter != nil {
+		defer r.warnNoSeverity()
+		r.rest.Filter = &broker.Filter{NewMatch: r.filter.NewMatch, Passed: func(omitted segment.Token) {
+			last = omitted
+			r.warnNoSeverity()
+		}}
+	}
 	for row, err := range r.rows(ctx, s) {
 		if err == nil {
 			err = r.db.life.Err()
@@ -72,6 +81,12 @@ func (r *reading) attempt(ctx context.Context, s *broker.Session) error {
 	return nil
 }
 
+func (r *reading) warnNoSeverity() {
+	if r.filter.NoSeverity() {
+		r.db.warnings.noSeverity(r.op())
+	}
+}
+
 func (r *reading) op() string { return "read " + strconv.Quote(r.stream) }
 
 // incompleteError is client.ErrUnpublished for a read, which also matches client.ErrIncomplete.
@@ -85,6 +100,7 @@ func (r *reading) rows(ctx context.Context, s *broker.Session) iter.Seq2[broker.
 		return rows
 	}
 	return s.FollowRows(ctx, r.stream, *r.rest, func(start broker.Start) {
+		r.warnNoSeverity()
 		if at := start.Resume; at != nil {
 			r.rest.From, r.rest.Start, r.rest.FromEnd = at.From, at.Start, false
 		}

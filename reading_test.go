@@ -2,11 +2,16 @@ package strandline_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"log/slog"
 	"math"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/strandline/strandline"
+	"github.com/strandline/strandline/client"
 )
 
 func numberedPayload(i int) []byte { return fmt.Appendf(nil, "%0256d", i) }
@@ -77,5 +82,36 @@ func TestCallerMayKeepAndChangeRows(t *testing.T) {
 			}
 		}
 		noError(t, db.Flush(ctx))
+	}
+}
+
+func TestRowsWithAFilter(t *testing.T) {
+	t.Parallel()
+	var logged bytes.Buffer
+	logger := slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	ctx, db := t.Context(), open(t, strandline.Options{Dir: t.TempDir(), Shards: 1, Logger: logger})
+	const anError = "\n\x06\x12\x04\x12\x02\x10\x11" // an OTLP record that has only the severity 17
+	_, err := db.Append(ctx, "s", []byte("one Match"), []byte(anError), []byte("two match"), []byte("other"))
+	noError(t, err)
+	for _, c := range []struct {
+		options strandline.ReadOptions
+		want    []string
+	}{
+		{strandline.ReadOptions{Contains: "MATCH"}, []string{"one Match", "two match"}},
+		{strandline.ReadOptions{Contains: "match", Tail: 1}, []string{"two match"}},
+		{strandline.ReadOptions{Contains: "match", Tail: 2, Follow: true, Limit: 2}, []string{"one Match", "two match"}},
+		{strandline.ReadOptions{Severity: "warn"}, []string{anError}},
+		{strandline.ReadOptions{Severity: "fatal"}, nil},
+	} {
+		if got, err := payloads(ctx, db, "s", c.options); err != nil || !slices.Equal(got, c.want) {
+			t.Errorf("%+v: got %q and %v, want %q", c.options, got, err, c.want)
+		}
+	}
+	if _, err := payloads(ctx, db, "s", strandline.ReadOptions{Severity: "loud"}); !errors.Is(err, client.ErrInvalid) {
+		t.Errorf("an unknown severity: %v", err)
+	}
+	noError(t, db.Close())
+	if n := strings.Count(logged.String(), "no severity"); n != 1 {
+		t.Errorf("%d warnings about rows without a severity, want 1", n)
 	}
 }

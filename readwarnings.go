@@ -5,16 +5,22 @@ import (
 	"sync/atomic"
 )
 
-// readWarnings logs that a read stopped at an open transaction. It does not repeat itself for a
-// program that polls.
+// readWarnings logs that a read stopped at an open transaction, or omitted rows without a severity.
+// It does not repeat itself for a program that polls.
 type readWarnings struct {
 	log *slog.Logger // may be nil
 
-	warnedOpen atomic.Bool
+	warnedOpen, warnedNoSeverity atomic.Bool
 }
 
 func (w *readWarnings) openTransaction(op string) {
 	if w.log != nil && !w.warnedOpen.Swap(true) {
 		w.log.Warn("recent rows may be missing: the read stopped at an open Kafka transaction", "op", op)
+	}
+}
+
+func (w *readWarnings) noSeverity(op string) {
+	if w.log != nil && !w.warnedNoSeverity.Swap(true) {
+		w.log.Warn("the severity filter omitted rows that have no severity or are not OTLP log records", "op", op)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -129,7 +130,12 @@ func (db *DB) Rows(ctx context.Context, stream string, o ReadOptions) iter.Seq2[
 			yield(Row{}, op.failed(err, false))
 			return
 		}
-		r := &reading{db: db, stream: stream, options: o, yield: yield}
+		filter, err := rowformat.NewFilter(o.Contains, o.Severity)
+		if err != nil {
+			yield(Row{}, op.failed(fmt.Errorf("%w: Contains or Severity: %w", broker.ErrInvalid, err), false))
+			return
+		}
+		r := &reading{db: db, stream: stream, options: o, filter: filter, yield: yield}
 		if err = db.call(ctx, op, r.attempt); errors.Is(err, client.ErrUnpublished) {
 			err = incompleteError{err}
 		}

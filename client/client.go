@@ -86,6 +86,9 @@ type Config struct {
 	// acknowledged rows may be missing. op names the call, as in its errors. It runs before that call
 	// ends, and must not block.
 	OnOpenTransaction func(op string)
+	// OnNoSeverity is called when ReadOptions.Severity has omitted rows that have no severity, or are not
+	// OTLP log records. op names the call. It must not block. The first such read is also logged as a warning.
+	OnNoSeverity func(op string)
 	// Logger gets each attempt that failed, at level debug. Lost rows, and the first read that stops
 	// at an open transaction, are warnings. Default: none.
 	Logger *slog.Logger
@@ -106,8 +109,9 @@ type Client struct {
 	// loopbackDefaults means that compression is not configured, and all known servers are on this machine.
 	loopbackDefaults atomic.Bool
 	// reached says that some server answered once.
-	reached    atomic.Bool
-	warnedOpen atomic.Bool
+	reached          atomic.Bool
+	warnedOpen       atomic.Bool
+	warnedNoSeverity atomic.Bool
 
 	forwarding forwarding
 	atRisk     appendsAtRisk

@@ -111,7 +111,7 @@ func (j *journey) pause(ctx context.Context, d time.Duration, failure error) err
 
 // tell says, once a call, why it waits.
 func (c *Client) tell(q *call, err error) {
-	if c.cfg.OnRetry != nil && !q.told {
+	if c.cfg.OnRetry != nil && !q.told && err != nil { // a follow also resumes after a response that ended cleanly
 		q.told = true
 		c.cfg.OnRetry(q.op, err)
 	}

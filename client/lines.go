@@ -46,7 +46,7 @@ var (
 	errEnd = errors.New("end")
 	// errAlive: a heartbeat.
 	errAlive = errors.New("heartbeat")
-	// errBatchEnd is the line after a batch of a prefix's rows.
+	// errBatchEnd is the line after a batch of a prefix's rows, or after rows that a filter has omitted.
 	errBatchEnd = errors.New("end of a batch")
 )
 
@@ -61,6 +61,8 @@ type lines struct {
 	silent time.Duration
 	open   bool // the end marker reported an open Kafka transaction
 
+	noSeverity, reportedNoSeverity bool // see Client.reportNoSeverity
+
 	batchEnd batchEnd // the last such line
 
 	name   []byte // scratch for plainRow
@@ -70,6 +72,7 @@ type lines struct {
 // newLines reads an answer. silence 0: it may take its time.
 func newLines(a *answer, silence time.Duration) *lines {
 	l := &lines{in: bufio.NewReaderSize(a.lines, readRoom), a: a, silent: silence}
+	l.noSeverity = a.header.Get("Strandline-No-Severity") == "true"
 	e, err1 := strconv.ParseUint(a.header.Get(epochHeader), 10, 32)
 	t, err2 := strconv.ParseUint(a.header.Get(termHeader), 10, 64)
 	if err1 == nil && err2 == nil {
@@ -89,19 +92,20 @@ func (l *lines) stop() {
 
 // wireLine is a row, or the problem that ends a body.
 type wireLine struct {
-	Stream  string          `json:"stream"`
-	Epoch   segment.Epoch   `json:"epoch"`
-	Seq     segment.Seq     `json:"seq"`
-	Time    time.Time       `json:"ts"`
-	Offset  *int64          `json:"offset"`
-	Txn     string          `json:"txn"`
-	TxnB64  []byte          `json:"txn_base64"`
-	Payload *string         `json:"payload"`
-	Base64  []byte          `json:"payload_base64"`
-	Token   string          `json:"token"`
-	Error   json.RawMessage `json:"error"`
-	End     bool            `json:"end"`
-	Open    bool            `json:"open_transaction"`
+	Stream     string          `json:"stream"`
+	Epoch      segment.Epoch   `json:"epoch"`
+	Seq        segment.Seq     `json:"seq"`
+	Time       time.Time       `json:"ts"`
+	Offset     *int64          `json:"offset"`
+	Txn        string          `json:"txn"`
+	TxnB64     []byte          `json:"txn_base64"`
+	Payload    *string         `json:"payload"`
+	Base64     []byte          `json:"payload_base64"`
+	Token      string          `json:"token"`
+	Error      json.RawMessage `json:"error"`
+	End        bool            `json:"end"`
+	Open       bool            `json:"open_transaction"`
+	NoSeverity bool            `json:"no_severity"`
 	wireKafka
 	batchEnd
 }
@@ -153,6 +157,7 @@ func (l *lines) decode(text []byte) (Row, error) {
 	if err := json.Unmarshal(text, &w); err != nil {
 		return Row{}, fmt.Errorf("%w: %s: invalid JSON line: %.100q", ErrAnswer, l.a.server, text)
 	}
+	l.noSeverity = l.noSeverity || w.NoSeverity
 	if w.End {
 		l.open = w.Open
 		_, _ = l.in.Peek(1) // reading the end of the body lets the connection be reused

@@ -13,7 +13,7 @@ import (
 )
 
 // PrefixRows yields the rows of all streams whose name starts with prefix, each stream in order. Of
-// the options it takes Since, Until, Limit and Published, and then ends with ErrCut if a response is interrupted.
+// the options it takes Since, Until, Limit, Contains, Severity and Published, and then ends with ErrCut if a response is interrupted.
 //
 // It also takes Follow, Tail and From "now" instead of Until and Published, and then resumes by itself.
 // A follow omits rows that are deleted before it reaches them; ConsumePrefix reports those.
@@ -34,6 +34,7 @@ func (c *Client) PrefixRows(ctx context.Context, prefix string, o ReadOptions) i
 	if o.Limit > 0 {
 		query.Set("limit", strconv.Itoa(o.Limit))
 	}
+	o.setFilter(query)
 	if o.Published {
 		query.Set(publishedParameter, "true")
 	}
@@ -42,7 +43,7 @@ func (c *Client) PrefixRows(ctx context.Context, prefix string, o ReadOptions) i
 		if o.Follow || o.Tail > 0 || o.From == FromNow {
 			q.query, q.place = maps.Clone(query), place("prefix/"+prefix)
 			if err := c.followPrefix(ctx, q, &o, yield); err != nil {
-				yield(Row{}, markIncomplete(err))
+				yield(Row{}, markIncomplete(o.explainFilter(err)))
 			}
 			return
 		}
@@ -50,7 +51,7 @@ func (c *Client) PrefixRows(ctx context.Context, prefix string, o ReadOptions) i
 		case errors.Is(err, ErrCut):
 			yield(Row{}, fmt.Errorf("%w; repeat the read, and take its rows without long pauses: a server disconnects a reader that stalls", err))
 		case err != nil:
-			yield(Row{}, markIncomplete(err))
+			yield(Row{}, markIncomplete(o.explainFilter(err)))
 		}
 	}
 }
@@ -64,6 +65,7 @@ func (c *Client) readOnce(ctx context.Context, q *call, yield func(Row, error) b
 	defer a.close()
 	in := newLines(a, 0)
 	defer c.reportOpenTransaction(q, in)
+	defer c.reportNoSeverity(q, in)
 	for {
 		switch row, err := in.next(); {
 		case errors.Is(err, errEnd):

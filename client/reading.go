@@ -30,11 +30,12 @@ type reading struct {
 	yield func(Row, error) bool
 	over  bool // the caller's loop ended, or the limit is met
 
-	last  Row // delivered
-	rows  int // delivered
-	moved bool
-	quiet time.Time // since when nothing came; zero: something just did
-	wait  backoff
+	last   Row    // delivered
+	passed string // the position of a later row that the filter has omitted, if any
+	rows   int    // delivered
+	moved  bool
+	quiet  time.Time // since when nothing came; zero: something just did
+	wait   backoff
 }
 
 func (r *reading) run(ctx context.Context) error {
@@ -110,6 +111,7 @@ func (r *reading) pinStart(a *answer) {
 }
 
 func (r *reading) startAt(name, position string) {
+	r.passed = ""
 	for _, old := range []string{"tail", "from", "after", offsetParameter} {
 		r.q.query.Del(old)
 	}
@@ -193,11 +195,11 @@ func (r *reading) ask() {
 	if r.limit > 0 && !r.pulls {
 		r.q.query.Set("limit", strconv.Itoa(r.limit-r.rows))
 	}
-	if r.last.Seq > 0 && !r.pulls {
+	if (r.last.Seq > 0 || r.passed != "") && !r.pulls {
 		r.q.query.Del("from")
 		r.q.query.Del("tail")
 		r.q.query.Del(offsetParameter)
-		r.q.query.Set("after", r.last.Position())
+		r.q.query.Set("after", cmp.Or(r.passed, r.last.Position()))
 	}
 }
 
@@ -239,11 +241,16 @@ func (r *reading) deliver(ctx context.Context, a *answer) error {
 	defer r.reportOpenTransaction(&r.q, in)
 	for {
 		row, err := in.next()
+		r.reportNoSeverity(&r.q, in)
 		if errors.Is(err, errEnd) {
 			return nil
 		}
 		if err != nil && ctx.Err() != nil {
 			return context.Cause(ctx)
+		}
+		if errors.Is(err, errBatchEnd) {
+			r.passed, r.moved = in.batchEnd.Position, true
+			continue
 		}
 		if errors.Is(err, errAlive) {
 			r.moved = true
@@ -266,7 +273,7 @@ func (r *reading) take(row Row) error {
 		}
 		return fmt.Errorf("%w: row %s of %q after row %s", ErrOrder, row.Pos(), row.Stream, r.last.Pos())
 	}
-	r.last, r.moved = row, true
+	r.last, r.passed, r.moved = row, "", true
 	r.last.Row.Txn, r.last.Row.Payload, r.last.Kafka = nil, nil, nil
 	r.rows++
 	if !r.yield(row, nil) || r.rows == r.limit {

@@ -58,6 +58,12 @@ type ReadOptions struct {
 	Since time.Time
 	// Until omits rows with this timestamp or a later one. It cannot be used with Follow.
 	Until time.Time
+	// Contains selects the rows with this text in the payload, key, headers or transaction ID, ignoring
+	// case. It has at most 1,024 bytes. The server filters, and Limit and Tail count only the matches.
+	Contains string
+	// Severity selects the OTLP log records at this level or above: "trace", "debug", "info", "warn", "error",
+	// "fatal", or a number from 1 to 24. Rows without one are omitted; see Config.OnNoSeverity.
+	Severity string
 	// Tail starts at the last Tail rows that the other options select; Limit counts from there.
 	// It applies to streams only.
 	Tail int
@@ -89,6 +95,9 @@ func (c *Client) Rows(ctx context.Context, stream string, o ReadOptions) iter.Se
 	}
 	if stream == "" {
 		return failing(fmt.Errorf("%s: %w: a stream name is required", q.op, ErrConfig))
+	}
+	if o.Contains != "" {
+		q.query = url.Values{"paged": {"false"}} // a page would look like the whole result
 	}
 	return c.read(ctx, q, o)
 }
@@ -148,6 +157,7 @@ func (c *Client) read(ctx context.Context, q call, o ReadOptions) iter.Seq2[Row,
 	if o.Offset != nil {
 		q.query.Set(offsetParameter, strconv.FormatInt(*o.Offset, 10))
 	}
+	o.setFilter(q.query)
 	if o.Follow {
 		q.query.Set("follow", "true")
 	}
@@ -158,7 +168,7 @@ func (c *Client) read(ctx context.Context, q call, o ReadOptions) iter.Seq2[Row,
 		r := &reading{Client: c, q: q, follow: o.Follow, owner: o.Owner, published: o.Published, limit: o.Limit, yield: yield}
 		r.q.query = cloned(q.query) // each range over the rows is a read of its own
 		if err := r.run(ctx); err != nil && !r.over {
-			yield(Row{}, markIncomplete(err))
+			yield(Row{}, markIncomplete(o.explainFilter(err)))
 		}
 	}
 }

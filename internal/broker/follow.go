@@ -80,6 +80,9 @@ func (s *Session) seekFollower(ctx context.Context, src source, r *Range) error 
 		return err
 	}
 	defer release()
+	if r.Filter != nil && r.Tail > 0 {
+		return s.seekLastMatches(ctx, src.stream(), r)
+	}
 	if !s.seekAtOwner(ctx, src, r) {
 		_, err = s.seekEnd(ctx, src.stream(), r, true)
 	}
@@ -128,13 +131,17 @@ type follower struct {
 }
 
 func (s *Session) follow(ctx context.Context, src source, r *Range, out Sink, resume *Range) error {
+	left := cmp.Or(r.Limit, math.MaxInt)
+	if r.Filter != nil {
+		out, left = &filteredSink{Sink: out, ctx: ctx, filter: s.newRowFilter(r.Filter), left: left, heard: time.Now()}, math.MaxInt
+	}
 	defer s.tips.hold(src.key())()
 	feed, leave := s.feeds.join(src.key(), out.Format(), s.opts.Stopping)
 	defer leave()
 	now := time.Now()
 	f := &follower{
 		Session: s, src: src, out: out, feed: feed, began: now, flushed: now,
-		since: r.Since, minTime: r.bounds().MinTime(), left: cmp.Or(r.Limit, math.MaxInt), pos: r.From, claim: r.Start,
+		since: r.Since, minTime: r.bounds().MinTime(), left: left, pos: r.From, claim: r.Start,
 		resumed: r.From != segment.Pos{}, commits: commitFilter{broker: s.Broker},
 	}
 	f.mirrored = s.mirrorTails.watch(src.stream())

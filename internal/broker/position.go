@@ -74,6 +74,8 @@ type Range struct {
 	// FromEnd starts Tail rows before the end of a stream.
 	FromEnd bool
 	Tail    int
+	// Filter omits rows by their content. It may be nil.
+	Filter *Filter
 	// Published omits the rows that only a shard's owner has, so that the read needs no owner.
 	Published bool
 	// Borrow means that the caller keeps no row, so none needs to be Owned.

@@ -20,8 +20,9 @@ import (
 type PrefixFollow struct {
 	Prefix string
 	Since  time.Time
-	Limit  int  // 0 is no limit
-	Follow bool // wait for new rows
+	Filter *Filter // may be nil
+	Limit  int     // 0 is no limit
+	Follow bool    // wait for new rows
 	// FromEnd starts with the Tail newest rows of the current epoch, instead of the oldest ones.
 	FromEnd bool
 	Tail    int
@@ -39,7 +40,7 @@ func (s *Session) FollowPrefix(ctx context.Context, q PrefixFollow, send func(ro
 	}
 	f := &prefixFollower{
 		Session: s.askingOwners(), allowed: rights.Streams, queues: s.newPrefixQueues(), send: send, left: cmp.Or(q.Limit, math.MaxInt),
-		options: tailOptions{prefix: q.Prefix, since: q.Since, waits: q.Follow, skipExpired: true},
+		options: tailOptions{prefix: q.Prefix, since: q.Since, filter: q.Filter, waits: q.Follow, skipExpired: true},
 	}
 	defer f.queues.close()
 	if f.at, err = f.startOf(ctx, &q); err != nil {
@@ -55,13 +56,13 @@ func (s *Session) FollowPrefix(ctx context.Context, q PrefixFollow, send func(ro
 			return err
 		}
 		if !finished {
-			return nil
+			break
 		}
 		if more, err = f.nextEpoch(ctx); err != nil {
 			return err
 		}
 	}
-	return nil
+	return f.flushOmitted()
 }
 
 // prefixFollower is one call of FollowPrefix.
@@ -74,6 +75,7 @@ type prefixFollower struct {
 	left    int                // rows until the limit
 	send    func([][]Row, string) error
 	flushed time.Time
+	sentAt  string // the position that was sent then
 }
 
 func startOfEpoch(top *catalog.Topology) *streamops.Receipt {
@@ -194,8 +196,19 @@ func (f *prefixFollower) lastRows(ctx context.Context, chain segment.Chain, end 
 }
 
 func (f *prefixFollower) flush(rows [][]Row) error {
-	f.flushed = time.Now()
-	return f.send(rows, f.at.String())
+	f.flushed, f.sentAt = time.Now(), f.at.String()
+	return f.send(rows, f.sentAt)
+}
+
+// omittedEvery is how often a filtered follower sends its position while no row matches.
+const omittedEvery = time.Second
+
+// flushOmitted sends the position if a filter has moved it since the last batch.
+func (f *prefixFollower) flushOmitted() error {
+	if f.options.filter == nil || f.at.String() == f.sentAt {
+		return nil
+	}
+	return f.flush(nil)
 }
 
 // readEpoch reports whether it has sent every row of a closed epoch.
@@ -225,7 +238,14 @@ func (f *prefixFollower) readEpoch(ctx context.Context) (finished bool, _ error)
 			f.stoppedAtOpen.Store(ends[tailHeld] > 0)
 			return ends[tailFinished] == len(f.at.Shards), nil
 		}
-		if err := f.wait(ctx, f.queues.wake, HeartbeatEvery); err != nil {
+		if err := f.flushOmitted(); err != nil {
+			return false, err
+		}
+		pause := HeartbeatEvery
+		if f.options.filter != nil {
+			pause = omittedEvery
+		}
+		if err := f.wait(ctx, f.queues.wake, pause); err != nil {
 			return false, err
 		}
 	}

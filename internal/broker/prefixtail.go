@@ -25,7 +25,8 @@ import (
 type tailOptions struct {
 	prefix string
 	since  time.Time
-	waits  bool // wait for new rows, instead of ending
+	filter *Filter // may be nil
+	waits  bool    // wait for new rows, instead of ending
 	// skipExpired passes the rows that a shard's retention has taken, and skipLost those that an operator accepted as lost.
 	skipExpired, skipLost bool
 	// onlyCounts saves the comparisons of the catalog with the bucket, so that measuring an idle cursor costs no request.
@@ -70,6 +71,7 @@ type prefixTail struct {
 	// scans limits the scans of one consumer, which share its memory. It may be nil.
 	scans chan struct{}
 
+	content   *rowFilter // nil without a filter
 	commits   commitFilter
 	open      txn.Number  // the transaction behind the latest ErrOpenTransaction, or 0 if only the owner knows it
 	skipped   func()      // called when rows are passed because of skipExpired or skipLost; may be nil
@@ -78,7 +80,10 @@ type prefixTail struct {
 }
 
 func (s *Session) newPrefixTail(o tailOptions, allowed access.Prefixes, chain segment.Chain, at streamops.ShardPosition, out tailOutput) *prefixTail {
-	return &prefixTail{Session: s, tailOptions: o, allowed: allowed, chain: chain, at: at, out: out, commits: commitFilter{broker: s.Broker}}
+	return &prefixTail{
+		Session: s, tailOptions: o, allowed: allowed, chain: chain, at: at, out: out,
+		content: s.newRowFilter(o.filter), commits: commitFilter{broker: s.Broker},
+	}
 }
 
 func (t *prefixTail) selects(stream string) bool {
@@ -301,11 +306,21 @@ func (t *prefixTail) deliver(ctx context.Context, term segment.Term, rows iter.S
 			return ErrOpenTransaction
 		}
 		out.ShardRow, out.Term = row, cmp.Or(term, row.Term)
-		t.advance(out.Term, row.Seq+1)
-		if !wanted || outcome != txn.Committed {
-			continue
+		wanted = wanted && outcome == txn.Committed
+		if wanted && t.content != nil {
+			if wanted, err = t.content.keeps(ctx, &out.ShardRow, out.Term); err != nil {
+				return err
+			}
 		}
-		if err := t.out.row(ctx, &out, t.at); err != nil {
+		t.advance(out.Term, row.Seq+1)
+		switch {
+		case wanted:
+			err = t.out.row(ctx, &out, t.at)
+		case t.content != nil && t.content.reportDue(): // a match must not wait for the end of a long scan
+			t.content.omitted = 0
+			err = t.out.passed(ctx, t.at)
+		}
+		if err != nil {
 			return err
 		}
 	}

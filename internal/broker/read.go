@@ -38,6 +38,9 @@ func CheckReadable(stream string) error {
 // have some, the error is ErrUnpublished.
 // Like every read of a session, it omits aborted Kafka transactions and ends before an open one.
 func (s *Session) Read(ctx context.Context, stream string, r Range) (Origin, iter.Seq2[Row, error]) {
+	if r.Filter != nil {
+		return s.readFiltered(ctx, stream, r)
+	}
 	if err := cmp.Or(s.AuthorizeStream(access.View, stream), CheckReadable(stream)); err != nil {
 		return Origin{}, failed(err)
 	}

@@ -25,6 +25,7 @@ type PrefixRead struct {
 	Prefix       string
 	Since, Until time.Time // as in Range
 	Limit        int       // 0 is no limit
+	Filter       *Filter   // may be nil
 	// Published omits the rows that only an owner has, instead of asking for them.
 	Published bool
 	// ByChunk gives even a short read the order of a long one: chunk by chunk, instead of append by append.
@@ -39,10 +40,10 @@ type PrefixRead struct {
 // After that row, a trim of rows that are still to come is an error. An open Kafka transaction
 // ends only its own streams. A row's bytes are valid until the next row is requested.
 func (s *Session) ReadPrefix(ctx context.Context, q PrefixRead) iter.Seq2[Row, error] {
-	return s.prefixRows(q, func(r *prefixRead) error { return withPrefixAdvice(r.run(ctx)) })
+	return s.prefixRows(ctx, q, func(r *prefixRead) error { return withPrefixAdvice(r.run(ctx)) })
 }
 
-func (s *Session) prefixRows(q PrefixRead, run func(*prefixRead) error) iter.Seq2[Row, error] {
+func (s *Session) prefixRows(ctx context.Context, q PrefixRead, run func(*prefixRead) error) iter.Seq2[Row, error] {
 	rights, err := s.Rights(access.View)
 	if err != nil {
 		return failed(err)
@@ -50,7 +51,11 @@ func (s *Session) prefixRows(q PrefixRead, run func(*prefixRead) error) iter.Seq
 	if err := streamops.CheckPrefix(q.Prefix); err != nil {
 		return failed(err)
 	}
-	return func(yield func(Row, error) bool) {
+	filter, limit := q.Filter, q.Limit
+	if filter != nil {
+		q.Limit = 0
+	}
+	rows := func(yield func(Row, error) bool) {
 		r := &prefixRead{Session: s, q: q, allowed: rights.Streams, yield: yield, begun: map[string]*streamProgress{}}
 		r.commits, r.held = commitFilter{broker: s.Broker}, map[string]bool{}
 		r.times = coldload.Bounds{Since: q.Since, Until: q.Until}
@@ -58,6 +63,10 @@ func (s *Session) prefixRows(q PrefixRead, run func(*prefixRead) error) iter.Seq
 			yield(Row{}, err)
 		}
 	}
+	if filter != nil {
+		return s.filterRows(ctx, filter, limit, rows)
+	}
+	return rows
 }
 
 // prefixRead is one call of ReadPrefix. It is the selection.Streams of its scans.

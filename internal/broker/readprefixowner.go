@@ -20,7 +20,7 @@ import (
 // of a chain that it owns, from a seq on.
 func (s *Session) ReadPrefixOwned(ctx context.Context, q PrefixRead, c segment.Chain, from segment.Seq) (Origin, iter.Seq2[Row, error]) {
 	log := s.LogOf(c)
-	return Origin{Chain: c, Term: log.term}, s.prefixRows(q, func(r *prefixRead) error {
+	return Origin{Chain: c, Term: log.term}, s.prefixRows(ctx, q, func(r *prefixRead) error {
 		r.chain, r.next = c, from
 		return r.readDisk(ctx, log)
 	})

@@ -21,7 +21,7 @@ type Resumer interface {
 
 // ResumePrefix is ReadPrefix for the published rows of one chain that a Resumer selects. Both seqs are inclusive.
 func (s *Session) ResumePrefix(ctx context.Context, resumer Resumer, c segment.Chain, from, to segment.Seq) iter.Seq2[Row, error] {
-	return s.prefixRows(PrefixRead{ByChunk: true}, func(r *prefixRead) error {
+	return s.prefixRows(ctx, PrefixRead{ByChunk: true}, func(r *prefixRead) error {
 		first, last := segment.Pos{Epoch: c.Epoch, Seq: from}, segment.Pos{Epoch: c.Epoch, Seq: to}
 		if err := s.checkPrefixLosses(ctx, first, last, func(lossy segment.Chain) bool { return lossy == c }); err != nil {
 			return err

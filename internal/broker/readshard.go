@@ -29,6 +29,10 @@ func (e *epoch) Chain(ref ShardRef) segment.Chain {
 
 // ReadShard is Read for all streams of a shard, in the shard's order. Trimmed rows are omitted.
 func (s *Session) ReadShard(ctx context.Context, ref ShardRef, r Range) (Origin, iter.Seq2[Row, error]) {
+	if r.Filter != nil {
+		origin, rows := s.ReadShard(ctx, ref, r.unfiltered())
+		return origin, s.filterRows(ctx, r.Filter, r.Limit, rows)
+	}
 	c := s.Chain(ref)
 	if err := cmp.Or(s.Authorize(access.View), r.checkWithin(c)); err != nil {
 		return Origin{}, failed(err)

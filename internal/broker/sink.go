@@ -76,13 +76,14 @@ type yieldSink struct {
 	done    bool
 }
 
-// Format stores the length of the transaction ID, the ID and the payload. A page has the other fields.
-func (*yieldSink) Format() Format {
+// plainFormat stores the length of the transaction ID, the ID and the payload. A page has the other fields.
+func plainFormat() Format {
 	return Format{Name: "rows", Append: func(buf []byte, row *Row) []byte {
 		return append(append(binary.AppendUvarint(buf, uint64(len(row.Txn))), row.Txn...), row.Payload...)
 	}}
 }
 
+func (*yieldSink) Format() Format   { return plainFormat() }
 func (y *yieldSink) Start(s Start)  { y.started(s) }
 func (*yieldSink) Flush() error     { return nil }
 func (*yieldSink) Heartbeat() error { return nil }
@@ -94,12 +95,17 @@ func (y *yieldSink) Row(row *Row) error {
 	return nil
 }
 
-func (y *yieldSink) Shared(e Encoded) error {
+func (y *yieldSink) Shared(e Encoded) error { return e.eachPlainRow(y.Row) }
+
+// eachPlainRow decodes rows in plainFormat, until f fails.
+func (e Encoded) eachPlainRow(f func(*Row) error) error {
+	var row Row
 	for _, r := range e.rows {
 		data := e.page.data[r.start:r.end]
 		txnBytes, n := binary.Uvarint(data)
 		stored := segment.Row{Seq: r.seq, Time: r.time, Txn: data[n:][:txnBytes], Payload: data[n:][txnBytes:]}
-		if err := y.Row(&Row{ShardRow: coldload.ShardRow{Stream: r.stream, Epoch: e.page.chain.Epoch, Row: stored}, Term: e.page.term}); err != nil {
+		row = Row{ShardRow: coldload.ShardRow{Stream: r.stream, Epoch: e.page.chain.Epoch, Row: stored}, Term: e.page.term}
+		if err := f(&row); err != nil {
 			return err
 		}
 	}

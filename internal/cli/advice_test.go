@@ -1,9 +1,7 @@
 package cli
 
 import (
-	"bytes"
 	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,9 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/rowformat"
-	"github.com/strandline/strandline/segment"
 )
 
 func (r result) wantNot(t *testing.T, text string) {
@@ -108,24 +104,4 @@ func TestStreamCommandMessages(t *testing.T) {
 	served("", "retention set s --age 1d").want(t, exitOK, "permanently deleted 1 day")
 	served("", "retention set s --age forever").wantNot(t, "deleted")
 	served("", "rm --prefix s* --dry-run").want(t, exitOK, "wildcard")
-}
-
-func TestOTLPHintOnATerminal(t *testing.T) {
-	t.Parallel()
-	up := startUp(t, t.TempDir(), "--shards", "1")
-	fetchOK(t, http.MethodPost, up.url+"/v1/logs", "application/json", `{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"body":{"stringValue":"x"}}]}]}]}`)
-	piped := cli(t, "", "cat", "otlp-unknown", "--server", up.url)
-	piped.wantNot(t, "otlp-json")
-	for payload, want := range map[string]int{strings.TrimSuffix(piped.out, "\n"): 1, "\ntext": 0} {
-		var hints bytes.Buffer
-		p := newPayloadPrinter(&app{streams: streams{out: io.Discard}}, false)
-		p.hints = &hints
-		for range 2 {
-			stopOnError(t, p.row("s", &coldload.Row{Row: segment.Row{Payload: []byte(payload)}}))
-			stopOnError(t, p.flush())
-		}
-		if got := strings.Count(hints.String(), "--format otlp-json"); got != want {
-			t.Errorf("%q: %d hints, want %d", payload, got, want)
-		}
-	}
 }

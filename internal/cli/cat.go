@@ -34,10 +34,11 @@ func (a *rowCommands) catCommand() *cobra.Command {
 		Long: whereRowsComeFrom + "\n\n" + withoutCatalogHelp + "\n\n" +
 			"A position is SEQ, EPOCH.SEQ or a token such as e1.t3.4711, as printed by append. --from with a token exits 1 if the log" +
 			" diverged from that position after a takeover. SEQ is in the newest epoch: if it could mean live rows of an earlier one, " +
-			"cat warns, or exits 2 if the newest epoch has no such row.\n\n" +
+			"cat exits 2 and names the positions to choose from.\n\n" +
 			"--ndjson prints each row's token, and --after resumes after it, also across a reshard. --offset starts a partition at a Kafka offset, " +
 			"or at the next record if compaction removed that one. Both exit 1 if the next rows were deleted.\n\n" +
-			"--since and --until filter by row timestamp; timestamps need not be in order. --tail takes the last rows that match, " +
+			"--since and --until filter by row timestamp; timestamps need not be in order. --contains and --severity filter by content, " +
+			"on the server if there is one. --severity omits rows without a severity, and warns about them. --limit and --tail count the rows that match, " +
 			"and --from now starts after the last row. --follow continues across restarts and takeovers. " +
 			"Without the owner it polls the catalog every second, or every 100 ms for mirrored rows.\n\n" +
 			"--prefix reads many streams, each in order, and starts each line with the stream and a tab. " +
@@ -165,6 +166,11 @@ const longOutputBytes = 4 << 20
 // printRows returns the last position and the number of rows printed. What was read before an
 // error is printed before the error.
 func (a *rowCommands) printRows(doing string, r *readFlags, rows iter.Seq2[broker.Row, error]) (last coldload.Row, n int, _ error) {
+	defer func() {
+		if r.filter.NoSeverity() {
+			a.warnNoSeverity()
+		}
+	}()
 	out := r.printer(a)
 	verbatim := out.verbatim()
 	var lastStream string

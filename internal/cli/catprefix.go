@@ -68,7 +68,7 @@ func (a *rowCommands) catPrefix(cmd *cobra.Command, prefix string, r *readFlags)
 	if !r.omitsLocalRows() && via.AsksOwner(ctx) { // a running writer serves all of it, because it has the recent rows
 		return a.copyThrough(via, r, direct.OfAllShards, rows)
 	}
-	q := broker.PrefixRead{Prefix: prefix, Since: r.since, Until: r.until, Limit: r.limit, Published: r.published}
+	q := broker.PrefixRead{Prefix: prefix, Since: r.since, Until: r.until, Limit: r.limit, Filter: r.brokerFilter(), Published: r.published}
 	if _, _, err = a.printRows("cat --prefix "+strconv.Quote(prefix), r, r.exposed(ctx, t, via.Session.ReadPrefix(ctx, q))); errors.Is(err, broker.ErrUnpublished) {
 		return &exitError{code: exitUnavailable, err: err}
 	}

@@ -1,13 +1,8 @@
 package cli
 
 import (
-	"bufio"
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"iter"
 	"time"
 
@@ -17,12 +12,9 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/cli/direct"
-	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/otlp/otlpconvert"
 	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/segment"
 )
@@ -30,6 +22,7 @@ import (
 // readFlags are those of cat and scan.
 type readFlags struct {
 	clientFlags
+	filterFlags
 	backend backendFlags
 
 	from, to, sinceText   string
@@ -66,13 +59,14 @@ func (r *readFlags) register(f *pflag.FlagSet) {
 	f.StringVar(&r.untilText, "until", "", "only rows before this time, written as for --since")
 	f.BoolVar(&r.owner, "owner", false, "follow at the shard's owner, which has local rows before they are uploaded")
 	f.BoolVar(&r.published, "published", false, publishedHelp)
+	r.registerFilter(f)
 	r.registerOutput(f)
 }
 
 // registerOutput adds the flags that consume shares.
 func (r *readFlags) registerOutput(f *pflag.FlagSet) {
 	f.IntVar(&r.limit, "limit", 0, "stop after this many rows")
-	f.StringVar(&r.formatText, "format", string(rowformat.Lines), "lines, raw (no separators), json (compacted payloads), envelope (same as --ndjson) or otlp-json")
+	f.StringVar(&r.formatText, "format", string(rowformat.Lines), "lines, raw (no separators), json (compacted payloads), envelope (same as --ndjson), logs (readable OTLP log records) or otlp-json")
 	f.BoolVarP(&r.follow, "follow", "f", false, "keep waiting for new rows")
 	f.BoolVar(&r.ndjson, "ndjson", false, "print one JSON object per row: stream, epoch, seq, ts, txn, payload, token")
 }
@@ -111,15 +105,13 @@ func (r *readFlags) check(a *rowCommands, cmd *cobra.Command) (err error) {
 	if !f.Changed("format") && (r.ndjson || a.json) {
 		r.format = rowformat.Envelope
 	}
-	return nil
+	return r.checkFilter(f)
 }
 
 func (r *readFlags) printer(a *rowCommands) *rowPrinter {
 	p := newPayloadPrinter(a.app, r.format == rowformat.Envelope)
 	p.format, p.streams = r.format, r.streams && r.format == rowformat.Lines
-	if p.escape && r.format == rowformat.Lines {
-		p.hints = a.err
-	}
+	p.logs = rowformat.LogLines{Streams: r.streams, Color: p.escape && wantsColor()}
 	return p
 }
 
@@ -215,7 +207,10 @@ func (a *rowCommands) readDirect(ctx context.Context, via *route, r *readFlags, 
 		return err
 	}
 	return a.copyThrough(via, r, d.origins, func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
-		if n > 0 {
+		if last.Pos().Less(r.passed.Pos()) { // the owner need not search the omitted rows again
+			last.Epoch, last.Term, last.Seq = r.passed.Epoch, r.passed.Term, r.passed.Seq
+		}
+		if last.Seq > 0 {
 			o.From, o.After, o.Limit = "", tokenOf(&last), max(o.Limit-n, 0)
 		}
 		return d.rest(c, o)
@@ -249,6 +244,7 @@ func (r *readFlags) exposed(ctx context.Context, t *tier, rows iter.Seq2[broker.
 
 func (a *rowCommands) copyRows(c *client.Client, r *readFlags, rows rowSource) error {
 	o := client.ReadOptions{Follow: r.follow, Owner: r.owner, Published: r.published, Since: r.since, Until: r.until, Limit: r.limit, Tail: r.tail}
+	o.Contains, o.Severity = r.contains, r.severity
 	o.From, o.After, o.Offset, o.To = r.start(), r.after, r.offset.value, r.to
 	if err := firstOf(checkPosition("--from", o.From), checkPosition("--to", o.To)); err != nil {
 		return err
@@ -271,108 +267,4 @@ func (a *rowCommands) copyRows(c *client.Client, r *readFlags, rows rowSource) e
 		}
 	}
 	return out.flush()
-}
-
-// rowPrinter prints rows: for people a line of token, stream (each if it is wanted) and
-// payload; for machines a JSON object each.
-type rowPrinter struct {
-	out     *bufio.Writer
-	enc     *json.Encoder // nil: for people
-	streams bool
-	format  rowformat.Format
-	escape  bool // JSON is for a terminal, not for a program
-
-	stream, shown string // the last row's stream, and how it is printed
-
-	hints   io.Writer // receives one hint about OTLP rows; nil: none is due
-	sawOTLP bool
-}
-
-// newRowPrinter prints rows of many streams.
-func newRowPrinter(a *app, ndjson bool) *rowPrinter {
-	p := newPayloadPrinter(a, ndjson)
-	p.streams = true
-	return p
-}
-
-func newPayloadPrinter(a *app, ndjson bool) *rowPrinter {
-	p := &rowPrinter{out: bufio.NewWriterSize(a.out, 256<<10), escape: isTerminal(a.out)}
-	if ndjson && p.escape {
-		p.enc = json.NewEncoder(printable.JSONWriter{Writer: p.out})
-	} else if ndjson {
-		p.enc = json.NewEncoder(p.out)
-	}
-	return p
-}
-
-func (p *rowPrinter) row(stream string, row *coldload.Row) error {
-	if p.enc != nil {
-		return p.withToken(tokenOf(row), stream, row)
-	}
-	return p.withToken("", stream, row)
-}
-
-func (p *rowPrinter) withToken(token, stream string, row *coldload.Row) error {
-	if p.enc != nil {
-		l := httpapi.LineOf(stream, row)
-		l.Token = token
-		return written(p.enc.Encode(l))
-	}
-	payload, err := p.format.Render(row.Payload, otlpconvert.JSON)
-	if err != nil {
-		return firstOf(p.flush(), fmt.Errorf("row %s of %q: %w; use another --format", row.Pos(), stream, err))
-	}
-	// An OTLP row starts with a protobuf tag that equals a newline, which spares other rows the check.
-	if p.hints != nil && !p.sawOTLP && bytes.HasPrefix(payload, []byte{'\n'}) {
-		_, err := otlpconvert.JSON(payload)
-		p.sawOTLP = err == nil
-	}
-	if p.escape && (p.format == rowformat.JSON || p.format == rowformat.OTLPJSON) {
-		payload = printable.JSON(payload)
-	}
-	if token != "" {
-		_, _ = p.out.WriteString(token + "\t") // a bufio.Writer keeps its first error for the last write
-	}
-	return p.line(stream, payload)
-}
-
-// verbatim reports whether printing a row is the same as calling line.
-func (p *rowPrinter) verbatim() bool {
-	return p.enc == nil && p.hints == nil && (p.format == rowformat.Lines || p.format == rowformat.Raw)
-}
-
-// line prints a payload, after its stream if the rows are of many.
-func (p *rowPrinter) line(stream string, payload []byte) error {
-	if p.streams {
-		if stream != p.stream {
-			p.stream, p.shown = stream, printable.Name(stream)
-		}
-		_, _ = p.out.WriteString(p.shown) // a bufio.Writer keeps its first error for the last write
-		_ = p.out.WriteByte('\t')
-	}
-	return p.payload(payload)
-}
-
-func (p *rowPrinter) payload(payload []byte) error {
-	if _, err := p.out.Write(payload); err != nil || p.format == rowformat.Raw {
-		return written(err)
-	}
-	return written(p.out.WriteByte('\n'))
-}
-
-// flush prints a hint after the rows, where it does not scroll out of view.
-func (p *rowPrinter) flush() error {
-	err := p.out.Flush()
-	if p.sawOTLP && p.hints != nil {
-		fmt.Fprintln(p.hints, "strandline: these rows include OTLP log records in protobuf; use --format otlp-json to read them")
-		p.hints = nil
-	}
-	return written(err)
-}
-
-func written(err error) error {
-	if err != nil {
-		return fmt.Errorf("write: %w", err)
-	}
-	return nil
 }

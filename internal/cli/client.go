@@ -56,6 +56,7 @@ func (a *app) clientConfig(caller *callerFlags) (client.Config, error) {
 			fmt.Fprintf(a.err, "%sstrandline: %s: retrying: %s\n", clear, op, printable.Text(err.Error()))
 		},
 		PartitionTxn:      httpapi.ExplicitTxn,
+		OnNoSeverity:      func(string) { a.warnNoSeverity() },
 		OnOpenTransaction: func(string) { a.warnIncomplete(errStoppedAtTransaction) },
 	}, nil
 }

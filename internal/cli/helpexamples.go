@@ -50,13 +50,14 @@ func examples() map[string][]string {
 			"strandline cat orders --after e1.t3.4711 --ndjson",
 			"strandline cat topics/orders/0 --offset 4000 --limit 100",
 			"strandline cat orders --since 7d --until 1d --limit 100",
-			"strandline cat --prefix logs/ --since 1h --ndjson",
+			"strandline cat logs/web --format logs --since 1h --severity error",
+			"strandline cat --prefix logs/ --contains timeout",
 			"strandline cat orders --no-catalog",
 			"strandline cat orders --since 10m --follow --server http://127.0.0.1:8420",
 		},
 		"tail": {
 			"strandline tail orders -n 100",
-			"strandline tail -f --prefix wf/",
+			"strandline tail -f --prefix logs/ --format logs",
 			"strandline tail -f orders --server http://127.0.0.1:8420 --owner",
 		},
 		"export": {

@@ -39,6 +39,7 @@ type app struct {
 	unusableServer   string // see chooseServer
 	warnedOverQuota  atomic.Bool
 	warnedIncomplete atomic.Bool
+	warnedNoSeverity atomic.Bool
 	hint             *topicHint // may be nil
 
 	// asOf is the moment of a read without the catalog, or empty.

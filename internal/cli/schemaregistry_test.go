@@ -68,7 +68,7 @@ func TestDecodedReadsKeepToTheTokensLimits(t *testing.T) {
 		{"all", "", "hidden", registryPassword},
 		{"all", "contains=HIDDEN&limit=1", `"rows":2,"more":true`, "note"},
 		{"all", "contains=", "invalid-request", "searched"},
-		{"all", "contains=x&follow=true", "invalid-request", "searched"},
+		{"all", "contains=x&follow=true&paged=true", "invalid-request", "searched"},
 		{"team", "", "9007199254740993", "hidden"},
 		{"team", "follow=true&limit=3", "9007199254740993", "hidden"},
 		{"team", "contains=hidden", `"undecoded":3`, "payload"},

@@ -121,3 +121,26 @@ func TestDeletingByAgeOrLimitAsksOnATerminal(t *testing.T) {
 	script("trim unpublished --before 6m").want(t, exitUsage, "6 minutes", "6m0s")
 	script("trim unpublished --before 6m0s").want(t, exitOK, "6 minutes", "trimmed")
 }
+
+// It is not parallel, because it sets the environment.
+func TestLogsOnATerminal(t *testing.T) {
+	t.Setenv("TERM", "xterm")
+	t.Setenv("NO_COLOR", "")
+	up := startUp(t, t.TempDir(), "--shards", "1")
+	sendLogs(t, up.url, "web", 2, 2)
+	cli(t, "\x1b[31mred\x1b[0m\n", "append", "text", "--server", up.url).want(t, exitOK)
+	read := func(args string) []string { return with(strings.Fields(args), "--server", up.url) }
+
+	shown := onTerminal(t, "", read("cat web")...)
+	if strings.Count(shown.out, "--format logs") != 1 || strings.Contains(shown.out, "\x12") || !strings.Contains(shown.out, `\x12`) {
+		t.Errorf("lines printed %q", shown.out)
+	}
+	if piped := cli(t, "", read("cat web")...); !strings.Contains(piped.out, "\x12") || piped.err != "" {
+		t.Errorf("a pipe got %q and %q", piped.out, piped.err)
+	}
+	onTerminal(t, "", read("cat text")...).want(t, exitOK, "\x1b[31mred")
+	onTerminal(t, "", read("cat web --format logs")...).want(t, exitOK, "\x1b[31mERROR")
+	cli(t, "", read("cat web --format logs")...).wantNot(t, "\x1b")
+	t.Setenv("NO_COLOR", "1")
+	onTerminal(t, "", read("cat web --format logs")...).wantNot(t, "\x1b")
+}

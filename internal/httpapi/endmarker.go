@@ -15,6 +15,14 @@ const (
 	endLine         = `{"end":true}` + "\n"
 )
 
+// endMarker is endLine with further members.
+type endMarker struct {
+	End        bool            `json:"end"`
+	Open       bool            `json:"open_transaction,omitempty"`
+	NoSeverity bool            `json:"no_severity,omitempty"`
+	Searched   *searchProgress `json:"searched,omitempty"`
+}
+
 // These mark a read that stopped at an open Kafka transaction. Withholding completeHeader instead
 // would make released clients fail, or look for another owner.
 const (

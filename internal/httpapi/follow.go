@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/segment"
 )
@@ -17,21 +18,34 @@ const resumeHeader = "Strandline-Resume"
 
 // follow serves a request with follow=true.
 func (s *server) follow(w http.ResponseWriter, r *http.Request, b *bounds, run func(broker.Sink) error) {
+	if !take(s.places.follows, accountOf(w), func() { s.followAdmitted(w, r, b, run) }) {
+		busy(w)
+	}
+}
+
+// followAdmitted is follow for a request that already counts as a follower.
+func (s *server) followAdmitted(w http.ResponseWriter, r *http.Request, b *bounds, run func(broker.Sink) error) {
 	events, err := wantsEvents(r.Header)
+	if b.format == rowformat.Logs {
+		events, err = false, mustAccept(r.Header, "text/plain")
+	}
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
 	out := &outlet{rowWriter: newRowWriter(w, r), events: events, decoder: s.decoderFor(w, r, s.session(w, r))}
+	if b.format == rowformat.Logs {
+		out.logs, out.marked = &rowformat.LogLines{Streams: b.manyStreams}, false
+		w.Header().Del(endMarkerHeader)
+	}
+	if b.Filter != nil {
+		out.filter, b.Filter.Passed = b.filter, out.passed
+	}
 	if b.relativeSince {
 		out.startID = "since=" + b.Since.UTC().Format(time.RFC3339Nano)
 	}
 	out.expose = func(stream string, row *segment.Row) { s.Broker.Expose(context.Background(), stream, row) }
-	if !take(s.places.follows, accountOf(w), func() { err = run(out) }) {
-		busy(w)
-		return
-	}
-	if err == nil {
+	if err = run(out); err == nil {
 		err = out.end()
 	}
 	switch {

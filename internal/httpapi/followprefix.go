@@ -13,9 +13,10 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// followedTo is the line after each batch of a prefix follow.
+// followedTo is the line after each batch of a prefix follow, and after the rows that a filter has omitted.
 type followedTo struct {
-	Position string `json:"position"`
+	Position   string `json:"position"`
+	NoSeverity bool   `json:"no_severity,omitempty"`
 }
 
 func (followedTo) endsBatch() {}
@@ -43,7 +44,7 @@ func (s *server) rowsByPrefix(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func prefixFollowOf(r *http.Request, epoch segment.Epoch) (q broker.PrefixFollow, assumedUTC bool, _ error) {
+func prefixFollowOf(r *http.Request, epoch segment.Epoch) (q broker.PrefixFollow, b bounds, _ error) {
 	query := r.URL.Query()
 	q.Prefix, q.After = query.Get("prefix"), query.Get("after")
 	query.Del("after") // it is not the position of a stream
@@ -51,28 +52,41 @@ func prefixFollowOf(r *http.Request, epoch segment.Epoch) (q broker.PrefixFollow
 	rest.URL.RawQuery = query.Encode()
 	b, err := asksOf(rest, epoch)
 	if err != nil {
-		return q, false, err
+		return q, b, err
 	}
-	if b.From != (segment.Pos{}) || query.Has("shard") || !b.Until.IsZero() || b.Published || b.format != rowformat.Envelope {
-		return q, false, fmt.Errorf("%w: with follow, tail or after, a read by prefix takes only since, limit and from=now", broker.ErrInvalid)
+	if b.From != (segment.Pos{}) || query.Has("shard") || !b.Until.IsZero() || b.Published || !canFollow(b.format) {
+		return q, b, fmt.Errorf("%w: with follow, tail or after, a read by prefix takes only since, limit, contains, severity, format=logs and from=now", broker.ErrInvalid)
 	}
 	q.Since, q.Limit, q.Follow, q.FromEnd, q.Tail = b.Since, b.Limit, b.follow, b.FromEnd, b.Tail
+	q.Filter = b.Filter
 	if q.FromEnd && !q.Follow && q.Tail > 0 { // it must not run on into newer rows
 		q.Limit = min(cmp.Or(q.Limit, q.Tail), q.Tail)
 	}
-	return q, b.assumedUTC, nil
+	return q, b, nil
 }
 
 // followPrefix has written no response if it returns an error.
 func (s *server) followPrefix(w http.ResponseWriter, r *http.Request) error {
 	session := s.session(w, r)
-	q, assumedUTC, err := prefixFollowOf(r, session.Epoch())
-	if err := cmp.Or(err, mustAccept(r.Header, ndjsonType, jsonType)); err != nil {
+	q, b, err := prefixFollowOf(r, session.Epoch())
+	if err != nil {
 		return err
 	}
-	noteAssumedUTC(w, assumedUTC)
+	noteAssumedUTC(w, b.assumedUTC)
 	if r.Method == http.MethodHead {
 		q.Follow, q.Limit = false, 1
+	}
+	if b.format == rowformat.Logs {
+		s.followAdmitted(w, r, &bounds{format: b.format, manyStreams: true}, func(out broker.Sink) error {
+			return session.FollowPrefix(r.Context(), q, func(rows [][]broker.Row, _ string) error {
+				markNoSeverity(w, b.filter)
+				return sendBatch(out, rows)
+			})
+		})
+		return nil
+	}
+	if err := mustAccept(r.Header, ndjsonType, jsonType); err != nil {
+		return err
 	}
 	var out *batchWriter
 	err = session.FollowPrefix(r.Context(), q, func(rows [][]broker.Row, position string) error {
@@ -81,7 +95,7 @@ func (s *server) followPrefix(w http.ResponseWriter, r *http.Request) error {
 			w.Header().Set("Cache-Control", "no-store")
 			w.Header().Set("X-Accel-Buffering", "no")
 		}
-		if err := out.writeBatch(rows, followedTo{position}); err != nil {
+		if err := out.writeBatch(rows, followedTo{position, b.filter.NoSeverity()}); err != nil {
 			return err
 		}
 		return cmp.Or(out.write(), out.control.Flush())
@@ -102,6 +116,17 @@ func (s *server) followPrefix(w http.ResponseWriter, r *http.Request) error {
 		breakOff(w, r)
 	}
 	return nil
+}
+
+func sendBatch(out broker.Sink, batch [][]broker.Row) error {
+	for _, rows := range batch {
+		for i := range rows {
+			if err := out.Row(&rows[i]); err != nil {
+				return err
+			}
+		}
+	}
+	return out.Flush()
 }
 
 // tailsOwnedPrefix reports whether a read is one for tailOwnedPrefix.

@@ -78,7 +78,7 @@ func (s *server) atOwner(route route, next http.Handler) http.Handler {
 			err = f.deliver(session)
 		case !session.Forwards() && session.Automatic() && !appends && !isFollow(r):
 			err = f.run(session)
-		case !session.Forwards(), isFollow(r), isPublishedRead(r):
+		case !session.Forwards(), isFollow(r), isPublishedRead(r), !here && isFilteredRead(r):
 			next.ServeHTTP(w, r)
 		case here:
 			err = f.run(session)

@@ -18,6 +18,7 @@ const (
 	eventsType = "text/event-stream"
 	jsonType   = "application/json"
 	yamlType   = "application/yaml"
+	textType   = "text/plain; charset=utf-8"
 	bytesType  = "application/octet-stream"
 )
 

@@ -111,14 +111,16 @@ paths:
           in: query
           description: Like offset, but fails if the offset was deleted or is beyond the partition's next offset. Works with to and follow. Excludes from, after, tail and offset.
           schema: {type: integer, minimum: 0}
-        - name: contains
+        - name: paged
           in: query
-          description: 'Return only rows whose payload, key, headers or decoded text contain this text, ignoring case. limit counts matches. The response covers about 2 s of searching, and ends with {"end":true,"searched":{rows, more, last, after, offset, undecoded, reason}}. While more is true, continue with after. Excludes follow and other formats.'
-          schema: {type: string, minLength: 1, maxLength: 1024}
+          description: 'End a filtered read after about 2 s, with {"end":true,"searched":{rows, more, last, after, offset, undecoded, reason}}. While more is true, continue with after. tail then counts all rows, and contains also searches decoded text. Excludes follow and other formats. The default is true if only contains filters such a read.'
+          schema: {type: boolean}
         - name: Strandline-Decode
           in: header
-          description: Adds key_schema and payload_schema to Kafka records in Confluent's framing.
+          description: Adds key_schema and payload_schema to Kafka records in Confluent's framing, and log to OTLP log records.
           schema: {type: boolean}
+        - $ref: "#/components/parameters/contains"
+        - $ref: "#/components/parameters/severity"
         - $ref: "#/components/parameters/readFormat"
         - $ref: "#/components/parameters/rowLimit"
         - $ref: "#/components/parameters/follow"
@@ -144,6 +146,8 @@ paths:
           schema: {type: string}
         - $ref: "#/components/parameters/since"
         - $ref: "#/components/parameters/until"
+        - $ref: "#/components/parameters/contains"
+        - $ref: "#/components/parameters/severity"
         - $ref: "#/components/parameters/readFormat"
         - $ref: "#/components/parameters/rowLimit"
         - $ref: "#/components/parameters/published"
@@ -1114,6 +1118,8 @@ paths:
         - $ref: "#/components/parameters/to"
         - $ref: "#/components/parameters/since"
         - $ref: "#/components/parameters/until"
+        - $ref: "#/components/parameters/contains"
+        - $ref: "#/components/parameters/severity"
         - $ref: "#/components/parameters/readFormat"
         - $ref: "#/components/parameters/rowLimit"
         - $ref: "#/components/parameters/follow"
@@ -1546,11 +1552,21 @@ components:
       in: query
       description: Start at the last rows that the other parameters select. 0, like from=now, starts after the last row.
       schema: {type: integer, minimum: 0}
+    contains:
+      name: contains
+      in: query
+      description: 'Return only rows whose payload, key, headers or transaction ID contain this text, ignoring case. limit and tail count matches. A line {position}, or the event position, gives the place to resume after omitted rows.'
+      schema: {type: string, minLength: 1, maxLength: 1024}
+    severity:
+      name: severity
+      in: query
+      description: Return only OTLP log records at this level or above, which is trace, debug, info, warn, error, fatal or a number from 1 to 24. Otherwise like contains.
+      schema: {type: string, minLength: 1}
     readFormat:
       name: format
       in: query
-      description: Formats other than envelope return only payloads, as lines, concatenated (raw), as compact JSON lines or as OTLP/JSON lines. They cannot be followed, have no end marker, and abort the connection on a late error.
-      schema: {type: string, enum: [envelope, lines, raw, json, otlp-json], default: envelope}
+      description: Formats other than envelope return only payloads, as lines, concatenated (raw), as compact JSON lines, as readable log lines or as OTLP/JSON lines. Of those, only logs can be followed. They have no end marker, and abort the connection on a late error.
+      schema: {type: string, enum: [envelope, lines, raw, json, logs, otlp-json], default: envelope}
     rulePrefix:
       name: prefix
       in: query
@@ -1632,6 +1648,9 @@ components:
         Strandline-Open-Transaction:
           description: The read stopped at an open Kafka transaction, so later rows are missing. A long response has it only as a trailer. The end marker then has "open_transaction":true.
           schema: {type: string, enum: ["true"]}
+        Strandline-No-Severity:
+          description: severity has omitted rows that have none, or are not OTLP log records. A long response has it only as a trailer. End markers and position lines then have "no_severity":true.
+          schema: {type: string, enum: ["true"]}
         Strandline-Term:
           description: the owner's term
           schema: {type: string, pattern: "^[0-9]+$"}
@@ -1644,6 +1663,7 @@ components:
       content:
         application/x-ndjson: {schema: {type: string}}
         application/jsonl: {}
+        text/plain: {schema: {type: string}}
         application/octet-stream: {schema: {type: string, format: binary}}
         text/event-stream: {schema: {type: string}}
     consumer:
@@ -1776,6 +1796,10 @@ components:
         token: {$ref: "#/components/schemas/Token"}
         key_schema: {$ref: "#/components/schemas/Decoded"}
         payload_schema: {$ref: "#/components/schemas/Decoded"}
+        log:
+          description: An OTLP log record as format=logs prints it, with its level from 1 to 24.
+          type: object
+          properties: {text: {type: string}, severity: {type: integer}}
     Decoded:
       description: A key or value that starts with a schema ID. It has either text or error.
       type: object

@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -100,10 +101,45 @@ type outlet struct {
 	events  bool
 	begun   bool
 	startID string // of the start event, if there is no position to resume at
+
+	logs *rowformat.LogLines // set for format=logs, which has nothing but rows
+
+	filter         *rowformat.Filter // may be nil
+	omitted        segment.Token     // the last omitted row, until the client has its position or a later one
+	toldNoSeverity bool
+}
+
+// passed is broker.Filter.Passed. A plain response of NDJSON gets the position only with its next
+// heartbeat, so that it is mostly rows.
+func (o *outlet) passed(last segment.Token) {
+	o.omitted = last
+	if o.marked || o.events || o.filter.NoSeverity() && !o.toldNoSeverity {
+		o.appendPosition()
+	}
+}
+
+// appendPosition reports whether there was a position to tell the client.
+func (o *outlet) appendPosition() bool {
+	if o.omitted == (segment.Token{}) || o.logs != nil {
+		return false
+	}
+	o.head()
+	line := followedTo{o.omitted.String(), o.filter.NoSeverity()}
+	o.omitted, o.toldNoSeverity = segment.Token{}, line.NoSeverity
+	if !o.events {
+		o.buf = appendJSONLine(o.buf, line)
+		return true
+	}
+	o.buf = append(o.buf, "id: "+line.Position+"\nevent: position\ndata: "...)
+	o.buf = append(appendJSONLine(o.buf, line), '\n')
+	return true
 }
 
 // Format implements broker.Sink. Server-sent events carry the same lines as NDJSON.
 func (o *outlet) Format() broker.Format {
+	if logs := o.logs; logs != nil {
+		return broker.Format{Name: "logs", Append: func(buf []byte, row *broker.Row) []byte { return logs.Append(buf, row.Stream, &row.Row) }}
+	}
 	expose := o.expose // other followers may use the format after this one has ended
 	return broker.Format{Name: "ndjson", Append: func(buf []byte, row *broker.Row) []byte {
 		return appendFollowed(buf, row, row.Token().String(), expose)
@@ -138,7 +174,14 @@ func (o *outlet) head() {
 	if o.events {
 		kind = eventsType
 	}
+	if o.logs != nil {
+		kind = textType
+	}
 	h := o.w.Header()
+	if o.filter.NoSeverity() {
+		h.Set(noSeverityHeader, "true")
+	}
+	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Content-Type", kind)
 	h.Set("Cache-Control", "no-store")
 	h.Set("X-Accel-Buffering", "no") // a proxy that gathers shows nothing for a long time
@@ -152,6 +195,19 @@ func (o *outlet) head() {
 // Row implements broker.Sink.
 func (o *outlet) Row(row *broker.Row) error {
 	o.head()
+	o.omitted = segment.Token{}
+	if o.logs != nil {
+		o.buf = o.logs.Append(o.buf, row.Stream, &row.Row)
+	} else {
+		o.appendEnvelope(row)
+	}
+	if len(o.buf) < outletBytes {
+		return nil
+	}
+	return o.Flush()
+}
+
+func (o *outlet) appendEnvelope(row *broker.Row) {
 	token := row.Token().String()
 	if o.events {
 		o.beginEvent(token)
@@ -162,10 +218,6 @@ func (o *outlet) Row(row *broker.Row) error {
 	if o.events {
 		o.buf = append(o.buf, '\n')
 	}
-	if len(o.buf) < outletBytes {
-		return nil
-	}
-	return o.Flush()
 }
 
 func (o *outlet) beginEvent(token string) {
@@ -177,7 +229,7 @@ func (o *outlet) beginEvent(token string) {
 // Shared implements broker.Sink. It writes the rows without a copy per follower.
 func (o *outlet) Shared(rows broker.Encoded) error {
 	o.head()
-	if !o.events && o.decoder.schemas == nil {
+	if o.logs != nil || !o.events && o.decoder.schemas == nil {
 		return o.writeShared(rows.Bytes())
 	}
 	for token, line := range rows.All {
@@ -220,9 +272,11 @@ func (o *outlet) Flush() error {
 // Heartbeat implements broker.Sink.
 func (o *outlet) Heartbeat() error {
 	o.head()
-	if o.events {
+	switch {
+	case o.appendPosition(), o.logs != nil:
+	case o.events:
 		o.buf = append(o.buf, ": alive\n\n"...)
-	} else {
+	default:
 		o.buf = append(o.buf, '\n')
 	}
 	return o.Flush()
@@ -230,6 +284,11 @@ func (o *outlet) Heartbeat() error {
 
 // fail ends the answer with why it goes on no more.
 func (o *outlet) fail(p problem) {
+	if o.logs != nil { // an error line would look like a row
+		_ = o.Flush() // the client may be gone
+		return
+	}
+	o.appendPosition()
 	p.RequestID = requestID(o.w)
 	if o.events {
 		o.buf = append(o.buf, "event: error\ndata: "...)

@@ -19,11 +19,15 @@ import (
 // bounds are what a read asks for.
 type bounds struct {
 	broker.Range
-	follow     bool
-	assumedUTC bool // since or until had no zone
-	format     rowformat.Format
-	offset     *int64 // replaces From, once it is looked up
-	search     *search
+	follow      bool
+	assumedUTC  bool // since or until had no zone
+	format      rowformat.Format
+	offset      *int64 // replaces From, once it is looked up
+	search      *search
+	filter      *rowformat.Filter // may be nil
+	tokens      bool              // every row with a term gets its token
+	manyStreams bool              // the read is of a shard or a prefix
+	byPrefix    bool              // so no row's position is the read's
 	// relativeSince means that the same request would start later if it were repeated.
 	relativeSince bool
 }
@@ -65,8 +69,11 @@ func asksOf(r *http.Request, epoch segment.Epoch) (b bounds, err error) {
 			return b, fmt.Errorf("%w: tail=%q: use a number of rows", broker.ErrInvalid, q.Get("tail"))
 		}
 	}
-	if follow && (!b.Until.IsZero() || b.format != rowformat.Envelope) {
-		return b, fmt.Errorf("%w: follow cannot be combined with until, or with a format other than envelope", broker.ErrInvalid)
+	if follow && (!b.Until.IsZero() || !canFollow(b.format)) {
+		return b, fmt.Errorf("%w: follow cannot be combined with until, or with a format other than envelope and logs", broker.ErrInvalid)
+	}
+	if err := b.parseFilter(q); err != nil {
+		return b, err
 	}
 	if b.Published, err = boolParam(q, "published"); err != nil {
 		return b, err
@@ -82,6 +89,9 @@ func asksOf(r *http.Request, epoch segment.Epoch) (b bounds, err error) {
 	}
 	return b, nil
 }
+
+// canFollow reports whether a format can print any row, so that none ends a follow.
+func canFollow(f rowformat.Format) bool { return f == rowformat.Envelope || f == rowformat.Logs }
 
 // isRelative reports whether the text of a time counts from now.
 func isRelative(text string) bool {

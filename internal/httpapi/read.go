@@ -89,29 +89,33 @@ func (s *server) read(w http.ResponseWriter, r *http.Request) {
 			s.sendMatches(w, r, session, b.search, rows)
 			return
 		}
-		s.sendRows(w, r, session, b.format, rows)
+		s.sendRows(w, r, session, &b, rows)
 	}).ServeHTTP(w, r)
 }
 
 // stream writes lines until there are no more, or one is an error.
 func (s *server) stream(w http.ResponseWriter, r *http.Request, session *broker.Session, rows iter.Seq2[broker.Row, error], tokens bool) {
+	s.streamWithin(w, r, session, &bounds{tokens: tokens}, rows)
+}
+
+// streamWithin is stream for a read that may have a filter.
+func (s *server) streamWithin(w http.ResponseWriter, r *http.Request, session *broker.Session, b *bounds, rows iter.Seq2[broker.Row, error]) {
 	if err := mustAccept(r.Header, ndjsonType, jsonType); err != nil {
 		s.fail(w, r, err)
 		return
 	}
 	out, decoder := newRowWriter(w, r), s.decoderFor(w, r, session)
 	defer out.borrowBuffer()()
+	w.Header().Set("Content-Type", ndjsonType)
+	out.sendProgress(b)
 	var lines lineEncoder
 	for row, err := range rows {
 		if cause := context.Cause(r.Context()); err != nil && errors.Is(cause, access.ErrRevoked) {
 			err = cause // whatever a read that is cut calls it
 		}
-		if err != nil && lines.count == 0 {
+		if err != nil && lines.count == 0 && !out.bulk {
 			s.fail(w, r, err)
 			return
-		}
-		if lines.count == 0 {
-			w.Header().Set("Content-Type", ndjsonType)
 		}
 		if err != nil {
 			p := s.problemFor(err)
@@ -123,7 +127,7 @@ func (s *server) stream(w http.ResponseWriter, r *http.Request, session *broker.
 			return
 		}
 		token := ""
-		if mirrored := row.ShardRow.Term != 0; mirrored || tokens && row.Term != 0 {
+		if mirrored := row.ShardRow.Term != 0; mirrored || b.tokens && row.Term != 0 {
 			token = row.Token().String()
 		}
 		s.Broker.Expose(r.Context(), row.Stream, &row.Row)
@@ -132,12 +136,10 @@ func (s *server) stream(w http.ResponseWriter, r *http.Request, session *broker.
 			return // the client is gone
 		}
 	}
-	stopped := markOpenTransaction(w, session)
-	if stopped && out.marked {
-		out.buf, out.marked = append(out.buf, openEndLine...), false // instead of endLine
+	end := endMarker{End: true, Open: markOpenTransaction(w, session), NoSeverity: markNoSeverity(w, b.filter)}
+	hasTrailer := end.Open || end.NoSeverity
+	if hasTrailer && out.marked {
+		out.buf, out.marked = appendJSONLine(out.buf, end), false // instead of endLine
 	}
-	if lines.count == 0 {
-		w.Header().Set("Content-Type", ndjsonType)
-	}
-	out.finish(r, stopped)
+	out.finish(r, hasTrailer)
 }

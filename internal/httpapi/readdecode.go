@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/otlp/otlprow"
 	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/segment"
@@ -23,13 +24,30 @@ type SchemaDecoder interface {
 	Value(ctx context.Context, value []byte) *rowformat.Decoded
 }
 
-// decodedFields are the further members of a line whose key or value has a schema ID.
+// decodedFields are the further members of a line whose key or value has a schema ID, or whose payload is OTLP logs.
 type decodedFields struct {
 	Key     *rowformat.Decoded `json:"key_schema,omitempty"`
 	Payload *rowformat.Decoded `json:"payload_schema,omitempty"`
+	Log     *decodedLog        `json:"log,omitempty"`
 }
 
-// recordDecoder decodes the Kafka records of one read. The zero value decodes nothing.
+// decodedLog is a row of OTLP logs as the format logs prints it.
+type decodedLog struct {
+	Text     string           `json:"text"`
+	Severity otlprow.Severity `json:"severity,omitempty"` // of its first record
+}
+
+// logOf returns nil for any other row.
+func logOf(row *segment.Row) *decodedLog {
+	logs, err := otlprow.Parse(row.Payload)
+	if err != nil {
+		return nil
+	}
+	first, text := logs.First(), rowformat.LogLines{}.Append(nil, "", row)
+	return &decodedLog{Text: string(text[:len(text)-len("\n")]), Severity: first.Severity()}
+}
+
+// recordDecoder decodes the Kafka and OTLP records of one read. The zero value decodes nothing.
 type recordDecoder struct {
 	ctx     context.Context
 	schemas SchemaDecoder
@@ -51,8 +69,8 @@ func (s *server) decoderFor(w http.ResponseWriter, r *http.Request, session *bro
 	return recordDecoder{r.Context(), s.NewDecoder(onlyTopic)}
 }
 
-func (d recordDecoder) decode(key, value []byte) decodedFields {
-	return decodedFields{Payload: d.schemas.Value(d.ctx, value), Key: d.schemas.Key(d.ctx, key)}
+func (d recordDecoder) decode(key []byte, row *segment.Row) decodedFields {
+	return decodedFields{Payload: d.schemas.Value(d.ctx, row.Payload), Key: d.schemas.Key(d.ctx, key), Log: logOf(row)}
 }
 
 // ofRow takes a row that Broker.Expose has prepared.
@@ -62,9 +80,9 @@ func (d recordDecoder) ofRow(row *segment.Row) decodedFields {
 	}
 	record, ok := topic.FromExplicit(*row)
 	if !ok {
-		return decodedFields{}
+		return decodedFields{Log: logOf(row)}
 	}
-	return d.decode(record.Key, record.Value)
+	return d.decode(record.Key, row)
 }
 
 // ofLine is for followers, which share encoded lines and must not wait for each other's lookups.
@@ -73,7 +91,7 @@ func (d recordDecoder) ofLine(encoded []byte) decodedFields {
 		return decodedFields{}
 	}
 	var line Line
-	if json.Unmarshal(encoded, &line) != nil || line.Offset == nil {
+	if json.Unmarshal(encoded, &line) != nil {
 		return decodedFields{}
 	}
 	key, value := line.KeyB64, line.Base64
@@ -83,7 +101,11 @@ func (d recordDecoder) ofLine(encoded []byte) decodedFields {
 	if line.Payload != nil {
 		value = []byte(*line.Payload)
 	}
-	return d.decode(key, value)
+	row := segment.Row{Time: line.Time.UnixNano(), Payload: value}
+	if line.Offset == nil {
+		return decodedFields{Log: logOf(&row)}
+	}
+	return d.decode(key, &row)
 }
 
 // addTo adds the fields to the last line of buf.

@@ -11,22 +11,27 @@ import (
 )
 
 // sendRows writes a read's rows in the requested format.
-func (s *server) sendRows(w http.ResponseWriter, r *http.Request, session *broker.Session, format rowformat.Format, rows iter.Seq2[broker.Row, error]) {
+func (s *server) sendRows(w http.ResponseWriter, r *http.Request, session *broker.Session, b *bounds, rows iter.Seq2[broker.Row, error]) {
+	format := b.format
 	if format == rowformat.Envelope {
-		s.stream(w, r, session, rows, false)
+		s.streamWithin(w, r, session, b, rows)
 		return
 	}
 	kind := "application/jsonl" // responses of ndjsonType are always envelopes
 	if format == rowformat.Raw || format == rowformat.Lines {
 		kind = bytesType
 	}
+	if format == rowformat.Logs {
+		kind = textType
+	}
 	w.Header().Set("Content-Type", kind)
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	out := rowWriter{w: w, control: http.NewResponseController(w)}
 	defer out.borrowBuffer()()
+	out.sendProgress(b)
 	for row, err := range rows {
 		if err == nil {
-			out.buf, err = s.appendPayload(out.buf, &row.ShardRow, format)
+			out.buf, err = s.appendPayload(out.buf, &row.ShardRow, b)
 		}
 		switch {
 		case err != nil && out.bulk:
@@ -41,10 +46,15 @@ func (s *server) sendRows(w http.ResponseWriter, r *http.Request, session *broke
 			return
 		}
 	}
-	out.finish(r, markOpenTransaction(w, session))
+	stopped, noSeverity := markOpenTransaction(w, session), markNoSeverity(w, b.filter)
+	out.finish(r, stopped || noSeverity)
 }
 
-func (s *server) appendPayload(buf []byte, row *coldload.ShardRow, format rowformat.Format) ([]byte, error) {
+func (s *server) appendPayload(buf []byte, row *coldload.ShardRow, b *bounds) ([]byte, error) {
+	format := b.format
+	if format == rowformat.Logs {
+		return rowformat.LogLines{Streams: b.manyStreams}.Append(buf, row.Stream, &row.Row), nil
+	}
 	text, err := format.Render(row.Payload, s.ConvertOTLP)
 	if err != nil {
 		return buf, fmt.Errorf("%w: row %d.%d of %q: %w; use another format", broker.ErrInvalid, row.Epoch, row.Seq, row.Stream, err)

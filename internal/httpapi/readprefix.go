@@ -23,9 +23,10 @@ func (s *server) sendPrefix(w http.ResponseWriter, r *http.Request, session *bro
 		return err
 	}
 	noteAssumedUTC(w, b.assumedUTC)
-	q := broker.PrefixRead{Prefix: query.Get("prefix"), Since: b.Since, Until: b.Until, Limit: b.Limit, Published: b.Published}
+	b.manyStreams, b.byPrefix = true, true
+	q := broker.PrefixRead{Prefix: query.Get("prefix"), Since: b.Since, Until: b.Until, Limit: b.Limit, Filter: b.Filter, Published: b.Published}
 	if !query.Has("shard") && !query.Has("from") {
-		s.sendRows(w, r, session, b.format, session.ReadPrefix(r.Context(), q))
+		s.sendRows(w, r, session, &b, session.ReadPrefix(r.Context(), q))
 		return nil
 	}
 	shard, err := strconv.ParseUint(query.Get("shard"), 10, 32)
@@ -37,6 +38,6 @@ func (s *server) sendPrefix(w http.ResponseWriter, r *http.Request, session *bro
 	}
 	origin, rows := session.ReadPrefixOwned(r.Context(), q, segment.Chain{Epoch: b.From.Epoch, Shard: segment.Shard(shard)}, b.From.Seq)
 	setOrigin(w, origin)
-	s.sendRows(w, r, session, b.format, rows)
+	s.sendRows(w, r, session, &b, rows)
 	return nil
 }

@@ -2,16 +2,16 @@ package httpapi
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"iter"
 	"net/http"
+	"net/url"
 	"time"
-	"unicode/utf8"
 
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/rowformat"
+	"github.com/strandline/strandline/segment"
 )
 
 const (
@@ -19,14 +19,13 @@ const (
 	// continues with another, so it sees progress, and no search outlives its caller.
 	searchTime  = 2 * time.Second
 	searchBytes = 1 << 20
-
-	maxSearchText = 1024
 )
 
-// search is a read with contains=.
+// search is a filtered read in pages.
 type search struct {
-	text  *rowformat.Matcher
-	limit int // of matches; 0 is none
+	filter *rowformat.Filter
+	match  func(row *segment.Row, partition bool) bool
+	limit  int // of matches; 0 is none
 
 	began          time.Time
 	matches, bytes int
@@ -46,23 +45,32 @@ type searchProgress struct {
 	Reason    string `json:"reason,omitempty"`
 }
 
-// parseSearch moves the limit from the read to the search, if there is one.
+// isPaged reports whether a read of a stream is a search. By default it is if contains= is all that
+// filters it, and it neither follows nor has another format than envelope.
+func isPaged(q url.Values) (bool, error) {
+	if q.Has("paged") {
+		return boolParam(q, "paged")
+	}
+	follows, _ := boolParam(q, "follow") // asksOf rejects a bad value
+	envelopes := q.Get("format") == "" || q.Get("format") == string(rowformat.Envelope)
+	return q.Has("contains") && !q.Has("severity") && !follows && envelopes, nil
+}
+
+// parseSearch moves the filter and the limit from the read to the search, if there is one.
 func (b *bounds) parseSearch(r *http.Request) error {
-	q := r.URL.Query()
-	text := q.Get("contains")
+	paged, err := isPaged(r.URL.Query())
 	switch {
-	case !q.Has("contains"):
+	case err != nil:
+		return err
+	case !paged:
 		return nil
-	case text == "" || len(text) > maxSearchText || !utf8.ValidString(text):
-		return fmt.Errorf("%w: contains: use 1 to %d bytes of UTF-8 text", broker.ErrInvalid, maxSearchText)
+	case b.filter == nil:
+		return fmt.Errorf("%w: paged needs contains or severity", broker.ErrInvalid)
 	case b.follow || b.format != rowformat.Envelope || r.Method == http.MethodHead:
-		return fmt.Errorf("%w: contains cannot be combined with follow, HEAD, or a format other than envelope", broker.ErrInvalid)
+		return fmt.Errorf("%w: a paged search cannot be combined with follow, HEAD, or a format other than envelope; set paged=false", broker.ErrInvalid)
 	}
-	matcher, err := rowformat.NewMatcher(rowformat.Criteria{Contains: []string{text}})
-	if err != nil {
-		return fmt.Errorf("%w: %w", broker.ErrInvalid, err)
-	}
-	b.search, b.Limit = &search{text: matcher, limit: b.Limit}, 0
+	b.search = &search{filter: b.filter, match: b.filter.NewMatch(), limit: b.Limit}
+	b.Filter, b.Limit = nil, 0
 	return mustAccept(r.Header, ndjsonType, jsonType)
 }
 
@@ -85,7 +93,7 @@ func (s *server) sendMatches(w http.ResponseWriter, r *http.Request, session *br
 			return // the client is gone
 		}
 	}
-	out.buf = append(out.buf, q.endLine(markOpenTransaction(w, session))...)
+	out.buf = appendJSONLine(out.buf, q.endMarker(markOpenTransaction(w, session)))
 	_ = out.write() // the client may be gone
 }
 
@@ -103,10 +111,10 @@ func (q *search) appendIfMatches(buf []byte, row *broker.Row, decoded decodedFie
 	record, _ := topic.FromExplicit(row.Row)
 	q.last, q.progress.Offset = *row, max(record.Offset, 0)
 	q.progress.Rows++
-	found, failure := q.text.RecordContains(&record), ""
+	found, failure := q.match(&q.last.Row, false), "" // its attributes are explicit
 	for _, d := range []*rowformat.Decoded{decoded.Payload, decoded.Key} {
 		if d != nil {
-			found, failure = found || q.text.Contains([]byte(d.Text)), cmp.Or(failure, d.Error)
+			found, failure = found || q.filter.MatchDecoded(&row.Row, d.Text), cmp.Or(failure, d.Error)
 		}
 	}
 	if found {
@@ -120,17 +128,9 @@ func (q *search) appendIfMatches(buf []byte, row *broker.Row, decoded decodedFie
 	return buf
 }
 
-func (q *search) endLine(openTransaction bool) []byte {
+func (q *search) endMarker(openTransaction bool) endMarker {
 	if token := q.last.Token(); q.progress.Rows > 0 {
-		q.progress.Last, q.progress.After = token.Pos().String(), token.String()
-		if token.Term == 0 {
-			q.progress.After = q.progress.Last
-		}
+		q.progress.Last, q.progress.After = token.Pos().String(), positionOf(token)
 	}
-	line, _ := json.Marshal(struct { // strings, numbers and booleans only
-		End      bool           `json:"end"`
-		Open     bool           `json:"open_transaction,omitempty"`
-		Searched searchProgress `json:"searched"`
-	}{true, openTransaction, q.progress})
-	return append(line, '\n')
+	return endMarker{End: true, Open: openTransaction, NoSeverity: q.filter.NoSeverity(), Searched: &q.progress}
 }

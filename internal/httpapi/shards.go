@@ -51,6 +51,7 @@ func (s *server) shardRows(w http.ResponseWriter, r *http.Request, session *brok
 	if err := checkShardEpoch(w, r, session, ref, b.Range); err != nil {
 		return err
 	}
+	b.manyStreams = true
 	noteAssumedUTC(w, b.assumedUTC)
 	if b.follow {
 		s.follow(w, r, &b, func(out broker.Sink) error { return session.FollowShard(r.Context(), ref, b.Range, out) })
@@ -59,7 +60,7 @@ func (s *server) shardRows(w http.ResponseWriter, r *http.Request, session *brok
 	s.reading(func(w http.ResponseWriter, r *http.Request) {
 		origin, rows := session.ReadShard(r.Context(), ref, b.Range)
 		setOrigin(w, origin)
-		s.sendRows(w, r, session, b.format, explainMissingShard(session, session.Chain(ref), rows))
+		s.sendRows(w, r, session, &b, explainMissingShard(session, session.Chain(ref), rows))
 	}).ServeHTTP(w, r)
 	return nil
 }

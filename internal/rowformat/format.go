@@ -17,6 +17,7 @@ const (
 	Envelope Format = "envelope"  // each line is an object with a row's payload, time and transaction
 	Raw      Format = "raw"       // the whole input is one payload; output has no separators
 	OTLPJSON Format = "otlp-json" // output only
+	Logs     Format = "logs"      // output only; see LogLines
 )
 
 // ParseInput validates the format of an append.
@@ -29,8 +30,8 @@ func ParseInput(name string) (Format, error) {
 
 // ParseOutput validates the format of a read.
 func ParseOutput(name string) (Format, error) {
-	if _, err := ParseInput(name); err != nil && Format(name) != OTLPJSON {
-		return "", errors.New("use lines, json, envelope, raw or otlp-json")
+	if _, err := ParseInput(name); err != nil && Format(name) != OTLPJSON && Format(name) != Logs {
+		return "", errors.New("use lines, json, envelope, raw, logs or otlp-json")
 	}
 	return Format(name), nil
 }
@@ -38,7 +39,7 @@ func ParseOutput(name string) (Format, error) {
 // OTLPConverter is otlpconvert.JSON. It is a parameter so that the embedded library does not link it.
 type OTLPConverter func(payload []byte) ([]byte, error)
 
-// Render returns a payload as the format prints it, without a separator. Envelopes need the
+// Render returns a payload as the format prints it, without a separator. Envelopes and logs need the
 // whole row, and are left to the caller. If convertOTLP is nil, OTLPJSON fails.
 func (f Format) Render(payload []byte, convertOTLP OTLPConverter) ([]byte, error) {
 	switch f {

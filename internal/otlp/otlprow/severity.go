@@ -59,6 +59,13 @@ func (r *Record) Severity() Severity { return severityOf(r.SeverityNumber, r.Sev
 // HasSeverity reports whether a payload is OTLP logs with a record at this level or above.
 // It reads only the severity fields of a row that does not match.
 func HasSeverity(payload []byte, least Severity) bool {
+	return reachesSeverity(payload, least) && checker{}.isValid(payload, requestMessage, 0)
+}
+
+// LacksSeverity reports whether no record with a severity can be found in a payload. It too reads only those fields.
+func LacksSeverity(payload []byte) bool { return !reachesSeverity(payload, Trace) }
+
+func reachesSeverity(payload []byte, least Severity) bool {
 	for message := range (Row{payload: payload}).encodedRecords {
 		var number int32
 		var text []byte
@@ -71,7 +78,7 @@ func HasSeverity(payload []byte, least Severity) bool {
 			}
 		}
 		if severityOf(number, text) >= least {
-			return checker{}.isValid(payload, requestMessage, 0)
+			return true
 		}
 	}
 	return false
