@@ -2,19 +2,13 @@ package export
 
 import (
 	"fmt"
-	"slices"
+	"math"
 	"strings"
 	"time"
-
-	"github.com/parquet-go/parquet-go"
 
 	"github.com/strandline/strandline/internal/export/exportsource"
 	"github.com/strandline/strandline/internal/rowformat"
 )
-
-// cells holds the derived columns of some rows, in the order of Table.fields. Both formats read them.
-// The zero value is null, and any other has the definition level 1.
-type cells [][]parquet.Value
 
 // tally is what a user should know about the derived values of some rows.
 type tally struct {
@@ -63,7 +57,7 @@ type deriver struct {
 	otlp    *otlpDecoder // nil without --decode
 
 	// The results. They point into the rows, and are valid until the next call of derive.
-	cells cells
+	cells []cells // in the order of Table.fields
 	tally tally
 
 	text    []byte // the bytes of values that are not in the rows
@@ -72,14 +66,17 @@ type deriver struct {
 }
 
 func newDeriver(table Table, format Format) *deriver {
-	d := &deriver{format: format, columns: table.Columns.list(), cells: make(cells, len(table.fields()))}
+	d := &deriver{format: format, columns: table.Columns.list()}
+	for _, f := range table.fields() {
+		d.cells = append(d.cells, newCells(f, format))
+	}
 	d.first = len(d.cells) - len(d.columns) - 1
 	d.tally = tally{values: make([]int64, len(d.columns)), shortened: make([]int64, len(d.columns))}
 	if table.Decode == "" {
 		d.addSource("", 0)
 		return d
 	}
-	d.otlp = &otlpDecoder{}
+	d.otlp = newOTLPDecoder()
 	for from, f := range otlpFields() {
 		d.addSource(f.name+".", from)
 	}
@@ -106,9 +103,8 @@ func (d *deriver) derive(rows []exportsource.Row) {
 	d.text, d.tally.errorRows = d.text[:0], 0
 	clear(d.tally.values)
 	clear(d.tally.shortened)
-	for column, values := range d.cells {
-		d.cells[column] = slices.Grow(values[:0], len(rows))[:len(rows)]
-		clear(d.cells[column])
+	for column := range d.cells {
+		d.cells[column].reset(len(rows))
 	}
 	for i := range rows {
 		row := &rows[i]
@@ -123,7 +119,7 @@ func (d *deriver) derive(rows []exportsource.Row) {
 		}
 		if len(d.problem) > 0 {
 			d.tally.errorRows++
-			d.cells[len(d.cells)-1][i] = d.keep(append(d.text, d.problem...))
+			d.cells[len(d.cells)-1].setText(i, d.keep(append(d.text, d.problem...)))
 		} else if d.otlp != nil {
 			row.Payload = nil
 		}
@@ -149,58 +145,72 @@ func (d *deriver) takeColumns(row int, source *jsonSource, text []byte, inTopic 
 		if found == nil {
 			continue
 		}
-		value, err := d.convert(column, found)
-		if err != nil {
+		if err := d.putField(column, row, found); err != nil {
 			d.addProblem(d.columns[column].Path, ": ", err.Error())
 			continue
 		}
-		d.cells[d.first+column][row] = value
 		d.tally.values[column]++
 	}
 	return true
 }
 
-func (d *deriver) convert(column int, found rowformat.Field) (parquet.Value, error) {
+func (d *deriver) putField(column, row int, found rowformat.Field) error {
+	c := &d.cells[d.first+column]
 	switch d.columns[column].Type {
-	case Int64Column:
-		n, err := found.Int64()
-		return intCell(n), err
-	case Float64Column:
-		number, err := found.Float64()
-		return present(parquet.DoubleValue(number)), err
-	case BoolColumn:
-		truth, err := found.Bool()
-		return present(parquet.BooleanValue(truth)), err
+	case StringColumn:
+		text, err := found.Text(&d.text)
+		if err != nil {
+			return err
+		}
+		c.setText(row, text)
 	case TimestampColumn:
 		t, err := found.Time()
 		if err != nil {
-			return parquet.Value{}, err
+			return err
 		}
 		if d.format == Parquet && t.Nanosecond()%int(time.Microsecond) != 0 {
 			d.tally.shortened[column]++
 		}
-		return d.timeCell(t), nil
+		d.setTime(c, row, t)
 	default:
-		text, err := found.Text(&d.text)
-		return textCell(text), err
+		n, err := numberOf(found, c.kind)
+		if err != nil {
+			return err
+		}
+		c.setNumber(row, n)
 	}
+	return nil
 }
 
-func present(v parquet.Value) parquet.Value { return v.Level(0, 1, 0) }
-func intCell(n int64) parquet.Value         { return present(parquet.Int64Value(n)) }
-func textCell(text []byte) parquet.Value    { return present(parquet.ByteArrayValue(text)) }
+// numberOf returns a value in the form of cells.numbers.
+func numberOf(found rowformat.Field, kind ColumnType) (int64, error) {
+	switch kind {
+	case Float64Column:
+		number, err := found.Float64()
+		return int64(math.Float64bits(number)), err
+	case BoolColumn:
+		truth, err := found.Bool()
+		if truth {
+			return 1, err
+		}
+		return 0, err
+	default:
+		return found.Int64()
+	}
+}
 
 // keep takes d.text with something appended, and returns that part.
-func (d *deriver) keep(extended []byte) parquet.Value {
+func (d *deriver) keep(extended []byte) []byte {
 	start := len(d.text)
 	d.text = extended
-	return textCell(extended[start:])
+	return extended[start:]
 }
 
-// timeCell has the form of the column time in the same format.
-func (d *deriver) timeCell(t time.Time) parquet.Value {
-	if d.format == Parquet {
-		return intCell(t.UnixMicro())
+// setTime gives a time the form of the column time in the same format.
+func (d *deriver) setTime(c *cells, row int, t time.Time) {
+	if c.kind == Int64Column {
+		c.setNumber(row, t.UnixMicro())
+	} else {
+		c.setText(row, d.keep(d.clock.append(d.text, t)))
 	}
-	return d.keep(d.clock.append(d.text, t))
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -29,7 +30,7 @@ func rowsOf(payloads ...[]byte) (rows []exportsource.Row) {
 
 func encodeTable(t *testing.T, format Format, table Table, rows []exportsource.Row) []byte {
 	disk := &smallDisk{limit: math.MaxInt}
-	w := newFileWriter(disk, format, streamColumns, table)
+	w := newFileWriter(disk, format, mixedColumns, table)
 	for i := range rows {
 		wantErr(t, w.add(&rows[i]), nil)
 	}
@@ -172,7 +173,7 @@ func TestOTLPColumns(t *testing.T) {
 		empty + ` error="the record's time`:      record(func(r plog.LogRecord) { r.SetTimestamp(math.MaxUint64) }),
 		empty + ` error="the record has unknown`: {0x0a, 6, 0x12, 4, 0x12, 2, 15 << 3, 1},
 		`error="the payload holds 2`:             logRow(t, "web", everyLogField, everyLogField),
-		`error="the payload is not`:              []byte("text"),
+		`error="not an OTLP`:                     []byte("text"),
 	} {
 		got, kept := derivedOf(t, table, exportsource.Row{Payload: payload})
 		fails := strings.Contains(want, "error=")
@@ -206,6 +207,38 @@ func TestDerivingDoesNotAllocatePerRow(t *testing.T) {
 			t.Errorf("an export %s: %.0f allocations and %d errors in 1,000 rows", table, n, d.tally.errorRows)
 		}
 	}
+}
+
+// A partitioned export runs many writers at once, and budgets their memory by the size of their rows.
+func TestTableWriterTakesLittleMemory(t *testing.T) {
+	row := rowsOf(logRow(t, "web", everyLogField))[0]
+	for rows, limit := range map[int]uint64{10: 2 << 20, 50_000: 20 << 20} {
+		for _, format := range []Format{Parquet, NDJSON} {
+			before := liveHeap()
+			w := newFileWriter(&noDisk{}, format, streamColumns, tableOf(t, DecodeOTLP))
+			for range rows {
+				wantErr(t, w.add(&row), nil)
+			}
+			wantErr(t, w.drain(), nil)
+			held := max(liveHeap(), before) - before
+			if held > limit {
+				t.Errorf("a %s writer holds %d bytes after %d rows, want at most %d", format, held, rows, limit)
+			}
+			w.abort()
+		}
+	}
+}
+
+type noDisk struct{ smallDisk }
+
+func (*noDisk) Write(p []byte) (int, error) { return len(p), nil }
+
+func liveHeap() uint64 {
+	runtime.GC()
+	runtime.GC() // this one empties the pools
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	return stats.HeapAlloc
 }
 
 func TestRunReportsWhatDidNotFit(t *testing.T) {

@@ -34,7 +34,7 @@ const (
 
 // encoder writes one file. It does not keep the rows.
 type encoder interface {
-	encode(rows []exportsource.Row, derived cells) error
+	encode(rows []exportsource.Row, derived []cells) error
 	close() error
 }
 

@@ -4,14 +4,12 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"io"
-	"math"
 	"math/bits"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 	"unicode/utf8"
-
-	"github.com/parquet-go/parquet-go"
 
 	"github.com/strandline/strandline/internal/export/exportsource"
 )
@@ -26,7 +24,14 @@ type ndjsonEncoder struct {
 	schema columns
 	names  []string // of the derived columns, each with its comma and colon
 	buffer []byte
-	err    error // of the first failed write
+
+	writing sync.WaitGroup // its goroutine has out, spare and err
+	spare   []byte
+	err     error // of the first failed write
+
+	// These describe the derived columns of one batch.
+	varying   []ndjsonColumn
+	constants []byte
 
 	// Consecutive rows mostly share these.
 	stream     string
@@ -48,7 +53,8 @@ func newNDJSONEncoder(out io.Writer, schema columns, derived []field) *ndjsonEnc
 	return e
 }
 
-func (e *ndjsonEncoder) encode(rows []exportsource.Row, derived cells) error {
+func (e *ndjsonEncoder) encode(rows []exportsource.Row, derived []cells) error {
+	end := e.planColumns(derived)
 	for i := range rows {
 		row := &rows[i]
 		if row.Stream != e.stream {
@@ -61,10 +67,10 @@ func (e *ndjsonEncoder) encode(rows []exportsource.Row, derived cells) error {
 		if e.schema != streamColumns {
 			e.putRecord(row)
 		}
-		for column, name := range e.names {
-			e.putCell(name, derived[column][i])
+		for column := range e.varying {
+			e.putCell(&e.varying[column], i)
 		}
-		e.put("}\n")
+		e.buffer = append(e.buffer, end...)
 	}
 	e.flush()
 	return e.err
@@ -102,33 +108,6 @@ func (e *ndjsonEncoder) putRecord(row *exportsource.Row) {
 	e.put("]")
 }
 
-func (e *ndjsonEncoder) putCell(name string, v parquet.Value) {
-	e.put(name)
-	switch v.Kind() {
-	case parquet.ByteArray:
-		e.putString(v.ByteArray(), appendEscaped)
-	case parquet.Int64:
-		e.buffer = strconv.AppendInt(e.buffer, v.Int64(), 10)
-	case parquet.Double:
-		e.buffer = appendFloat(e.buffer, v.Double())
-	case parquet.Boolean:
-		e.buffer = strconv.AppendBool(e.buffer, v.Boolean())
-	default:
-		e.put("null")
-	}
-}
-
-// appendFloat always writes a point or an exponent, so that no reader infers a column of integers.
-func appendFloat(b []byte, number float64) []byte {
-	switch magnitude := math.Abs(number); {
-	case magnitude >= 1e21 || magnitude != 0 && magnitude < 1e-6:
-		return strconv.AppendFloat(b, number, 'e', -1, 64)
-	case number == math.Trunc(number):
-		return strconv.AppendFloat(b, number, 'f', 1, 64)
-	}
-	return strconv.AppendFloat(b, number, 'f', -1, 64)
-}
-
 // putValue sets the first field for UTF-8, the second for other bytes, and neither for nil.
 func (e *ndjsonEncoder) putValue(textField, base64Field string, value []byte) {
 	text, other := value, []byte(nil)
@@ -153,7 +132,7 @@ func (e *ndjsonEncoder) putString(value []byte, appendEncoded func(dst, src []by
 	for piece := range slices.Chunk(value, pieceBytes) {
 		e.buffer = appendEncoded(e.buffer, piece)
 		if len(e.buffer) >= batchBytes {
-			e.flush()
+			e.flushAhead()
 		}
 	}
 	e.put(`"`)
@@ -200,11 +179,23 @@ func markEscapes(word uint64) uint64 {
 	return borrows &^ word & (each * 0x80)
 }
 
+// flushAhead writes the buffer while the next one is filled. A flush must follow.
+func (e *ndjsonEncoder) flushAhead() {
+	e.writing.Wait()
+	e.buffer, e.spare = e.spare[:0], e.buffer
+	e.writing.Go(func() { e.write(e.spare) })
+}
+
 func (e *ndjsonEncoder) flush() {
-	if e.err == nil {
-		_, e.err = e.out.Write(e.buffer)
-	}
+	e.writing.Wait()
+	e.write(e.buffer)
 	e.buffer = e.buffer[:0]
+}
+
+func (e *ndjsonEncoder) write(text []byte) {
+	if e.err == nil {
+		_, e.err = e.out.Write(text)
+	}
 }
 
 func (e *ndjsonEncoder) close() error { return e.err }

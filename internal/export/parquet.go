@@ -25,6 +25,8 @@ const (
 	pageBytes = batchBytes / 2
 	// writeBytes is the size of the blocks that hold a row group. They are written without another copy.
 	writeBytes = 256 << 10
+	// tableWriteBytes is smaller, because each of a table's many columns takes at least one block.
+	tableWriteBytes = 32 << 10
 )
 
 // The schemas use only what Spark reads: no nanoseconds, unsigned integers or version 2 encodings.
@@ -86,14 +88,19 @@ type parquetEncoder struct {
 	streams      streamSet // of that group
 
 	columns [columnCount][]parquet.Value
-	text    []byte // the bytes of this batch's strings
+	derived []parquet.Value // of one column at a time
+	text    []byte          // the bytes of this batch's strings
 }
 
 func newParquetEncoder(out io.Writer, schema columns, derived []field) *parquetEncoder {
+	blockBytes := writeBytes
+	if len(derived) > 0 {
+		blockBytes = tableWriteBytes
+	}
 	options := []parquet.WriterOption{
 		parquet.Compression(&fastSnappy{}), parquet.DataPageVersion(1), parquet.DataPageStatistics(false),
 		parquet.DefaultEncodingFor(parquet.ByteArray, &parquet.Plain), parquet.WriteBufferSize(0),
-		parquet.PageBufferSize(pageBytes), parquet.ColumnPageBuffers(parquet.NewChunkBufferPool(writeBytes)),
+		parquet.PageBufferSize(pageBytes), parquet.ColumnPageBuffers(parquet.NewChunkBufferPool(blockBytes)),
 	}
 	// The bounds of these columns would copy values of any size into the footer.
 	for _, column := range []string{"payload", "key", "headers.list.element.key", "headers.list.element.value"} {
@@ -111,7 +118,7 @@ func newParquetEncoder(out io.Writer, schema columns, derived []field) *parquetE
 }
 
 // encode writes the payloads and the other columns at the same time.
-func (e *parquetEncoder) encode(rows []exportsource.Row, derived cells) error {
+func (e *parquetEncoder) encode(rows []exportsource.Row, derived []cells) error {
 	var others errgroup.Group
 	others.Go(func() error { return errors.Join(e.writeOthers(rows), e.writeDerived(derived)) })
 	if err := errors.Join(e.writePayloads(rows), others.Wait()); err != nil {
@@ -133,9 +140,10 @@ func (e *parquetEncoder) writePayloads(rows []exportsource.Row) error {
 	return e.writeColumn(payloadColumn)
 }
 
-func (e *parquetEncoder) writeDerived(derived cells) error {
+func (e *parquetEncoder) writeDerived(derived []cells) error {
 	for i, w := range e.writer.ColumnWriters()[e.firstDerived:] {
-		if _, err := w.WriteRowValues(derived[i]); err != nil {
+		e.derived = derived[i].parquetValues(e.derived)
+		if _, err := w.WriteRowValues(e.derived); err != nil {
 			return err
 		}
 	}

@@ -2,9 +2,6 @@ package otlprow
 
 import "encoding/binary"
 
-// recordDepth is the number of messages around a record.
-const recordDepth = 3
-
 // Split divides a row of one resource, one scope and one record, as the receiver stores them. It appends
 // the same row with an empty record to dst. That origin is equal for most rows of a stream, so a caller
 // can parse it once. Split checks neither part, and returns false for a row of any other shape.
@@ -48,17 +45,6 @@ func cutOnly(message []byte, number uint32) (before, content, after []byte, ok b
 		before, content, after, ok = message[:start], f.bytes, message[f.offset:], true
 	}
 	return before, content, after, ok && !f.malformed
-}
-
-// DecodeExact replaces r with a record from Split, which has no resource or scope. It returns false if
-// the record is malformed, or has invalid UTF-8 or unknown fields.
-func (r *Record) DecodeExact(record []byte) bool {
-	if !(checker{requireUTF8: true, refuseUnknown: true}).isValid(record, recordMessage, recordDepth) {
-		return false
-	}
-	*r = Record{}
-	r.decode(record)
-	return true
 }
 
 // HasUnknownFields reports whether the row has fields that a Record leaves out.

@@ -4,6 +4,8 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+
+	"go.opentelemetry.io/collector/pdata/plog"
 )
 
 func FuzzSplitAgreesWithParse(f *testing.F) {
@@ -14,10 +16,14 @@ func FuzzSplitAgreesWithParse(f *testing.F) {
 	for _, seed := range [][]byte{one, everyField(f), encode(f, typical, typical), slices.Concat(one, one), text("new", 1, 2, 2, 99), one[:len(one)-1]} {
 		f.Add(seed)
 	}
+	for _, value := range []string{"plain text value", "a\"", "12345678\\", "1234567\n9", "12345678é", "12345678\xff", ""} {
+		f.Add(encode(f, func(r plog.LogRecord) { r.Attributes().PutStr(value, value); r.Attributes().PutInt("n", -1) }))
+	}
 	f.Fuzz(func(t *testing.T, payload []byte) {
 		origin, message, ok := Split(nil, payload)
 		var got Record
-		if !ok || !got.DecodeExact(message) {
+		attributes, exact := got.DecodeExact(nil, message)
+		if !ok || !exact {
 			return
 		}
 		shell, shellErr := Parse(origin)
@@ -27,6 +33,9 @@ func FuzzSplitAgreesWithParse(f *testing.F) {
 		}
 		if err != nil {
 			return
+		}
+		if want := whole.First().Attributes.AppendJSON(nil); string(attributes) != string(want) {
+			t.Fatalf("the attributes are %s, want %s", attributes, want)
 		}
 		got.Resource, got.Scope = shell.First().Resource, shell.First().Scope
 		sameFlaws := shell.ValidUTF8() == whole.ValidUTF8() && shell.HasUnknownFields() == whole.HasUnknownFields()

@@ -87,6 +87,7 @@ func scenarios() []scenario {
 		{"export-1", 4, exportStreams(1)},
 		{"export-100", 4, exportStreams(100)},
 		{"export-20k", 4, exportStreams(20_000)},
+		{"export-table", 4, exportTables},
 		{"scan-sql", 4, scanStatements},
 		{"key-field", 4, keyFieldOnPostgres},
 		{"streams", 4, manyStreams(100_000)},
