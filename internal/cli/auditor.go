@@ -29,7 +29,7 @@ func (a *serverCommands) auditorCommand() *cobra.Command {
 			"  settle        compact published segments into stream objects and packs\n" +
 			"  pack-merge    merge small packs\n" +
 			"  tail-fill     merge a stream's newest objects\n" +
-			"  clean         remove the replaced records of compacted topics\n" +
+			"  clean         remove erased rows, and replaced or aborted Kafka records\n" +
 			"  gc            rewrite objects without their deleted rows\n" +
 			"  teardown      remove the catalog references of deleted rows\n" +
 			"  reclaim       apply retention rules and release expired rows\n" +

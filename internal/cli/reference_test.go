@@ -52,9 +52,13 @@ func cliReference() string {
 		var links []string
 		for _, top := range group.commands {
 			links = append(links, commandLink(top))
+			if top.Name() == "bench" || top.Name() == "drive" {
+				page.writeSummary(top)
+				continue
+			}
 			for _, cmd := range commandTree(top) {
 				page.writeCommand(cmd)
-				if !slices.Contains(append(services(), "bench", "drive"), top.Name()) {
+				if !slices.Contains(services(), top.Name()) {
 					page.writeFlags(cmd)
 				}
 			}
@@ -94,9 +98,17 @@ func (p *commandPage) writeCommand(cmd *cobra.Command) {
 		}
 	}
 	long := cmd.Long
-	if strings.Contains(long, whereRowsComeFrom) {
-		if link := p.earlier(cmd, whereRowsComeFrom); link != "" {
-			long = strings.Replace(long, strings.TrimSpace(whereRowsComeFrom), "It finds recent rows as "+link+" does.", 1)
+	for _, shared := range []struct{ text, reference string }{
+		{whereRowsComeFrom, "It finds recent rows as %s does."},
+		{withoutCatalogHelp, "--no-catalog and --backup work as for %s."},
+		{whatQuarantineIs, "See %s for where these rows come from."},
+	} {
+		text := strings.TrimSpace(shared.text)
+		if !strings.Contains(long, text) {
+			continue
+		}
+		if link := p.earlier(cmd, text); link != "" {
+			long = strings.Replace(long, text, fmt.Sprintf(shared.reference, link), 1)
 		}
 	}
 	if long != "" {
@@ -104,9 +116,17 @@ func (p *commandPage) writeCommand(cmd *cobra.Command) {
 	}
 }
 
+// writeSummary gives each subcommand one line, and leaves the rest to its help.
+func (p *commandPage) writeSummary(cmd *cobra.Command) {
+	p.writeCommand(cmd)
+	fmt.Fprintln(p)
+	for _, sub := range cmd.Commands() {
+		fmt.Fprintf(p, "- `%s`: %s.\n", pathOf(sub), sub.Short)
+	}
+}
+
 func (p *commandPage) writeFlags(cmd *cobra.Command) {
-	var items []string
-	shared := map[string][]string{}
+	var items, shared []string
 	flagsIn(cmd, groupCommon).VisitAll(func(f *pflag.Flag) {
 		name, value, text := flagParts(f)
 		item := "- " + name + ": " + text
@@ -114,13 +134,14 @@ func (p *commandPage) writeFlags(cmd *cobra.Command) {
 			item += " (default: " + value + ")"
 		}
 		if link := p.earlier(cmd, item); link != "" {
-			shared[link] = append(shared[link], "`--"+f.Name+"`")
+			_, target, _ := strings.Cut(link, "]")
+			shared = append(shared, "[`--"+f.Name+"`]"+target)
 		} else {
 			items = append(items, item)
 		}
 	})
-	for _, link := range sorted(shared) {
-		items = append(items, "- "+strings.Join(shared[link], ", ")+": see "+link)
+	if len(shared) > 0 {
+		items = append(items, "- "+strings.Join(shared, ", "))
 	}
 	if len(items) > 0 {
 		fmt.Fprintf(p, "\n%s\n", strings.Join(items, "\n"))
