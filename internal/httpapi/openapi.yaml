@@ -1797,9 +1797,9 @@ components:
         key_schema: {$ref: "#/components/schemas/Decoded"}
         payload_schema: {$ref: "#/components/schemas/Decoded"}
         log:
-          description: An OTLP log record as format=logs prints it, with its level from 1 to 24.
+          description: A row of OTLP logs as format=logs prints it, with its first record's level from 1 to 24, its body, and its attributes and resource as JSON text.
           type: object
-          properties: {text: {type: string}, severity: {type: integer}}
+          properties: {text: {type: string}, records: {type: integer}, severity: {type: integer}, body: {type: string}, attributes: {type: string}, resource: {type: string}}
     Decoded:
       description: A key or value that starts with a schema ID. It has either text or error.
       type: object

@@ -33,8 +33,13 @@ type decodedFields struct {
 
 // decodedLog is a row of OTLP logs as the format logs prints it.
 type decodedLog struct {
-	Text     string           `json:"text"`
-	Severity otlprow.Severity `json:"severity,omitempty"` // of its first record
+	Text    string `json:"text"`
+	Records int    `json:"records"`
+	// These are of the first record. Attributes and Resource are JSON as text, so that no reader rounds their numbers.
+	Severity   otlprow.Severity `json:"severity,omitempty"`
+	Body       string           `json:"body"`
+	Attributes string           `json:"attributes"`
+	Resource   string           `json:"resource"`
 }
 
 // logOf returns nil for any other row.
@@ -44,7 +49,10 @@ func logOf(row *segment.Row) *decodedLog {
 		return nil
 	}
 	first, text := logs.First(), rowformat.LogLines{}.Append(nil, "", row)
-	return &decodedLog{Text: string(text[:len(text)-len("\n")]), Severity: first.Severity()}
+	return &decodedLog{
+		Text: string(text[:len(text)-len("\n")]), Records: logs.Len(), Severity: first.Severity(), Body: string(first.Body.AppendText(nil)),
+		Attributes: string(first.Attributes.AppendJSON(nil)), Resource: string(first.Resource.Attributes.AppendJSON(nil)),
+	}
 }
 
 // recordDecoder decodes the Kafka and OTLP records of one read. The zero value decodes nothing.

@@ -13,7 +13,7 @@ const absent = (text, tone) => ({ label: badge(text, tone), text: "", expand: ()
 // Describes a key or a part of a header, which is null unless it has one of its two forms.
 function part(object, name) {
   const { [name]: payload, [`${name}_base64`]: payload_base64, [`${name}_schema`]: payload_schema } = object;
-  return (payload ?? payload_base64) === undefined ? absent("null") : describe({ payload, payload_base64, payload_schema }, false);
+  return (payload ?? payload_base64) === undefined ? absent("null") : describe({ payload, payload_base64, payload_schema });
 }
 
 function recordDetails(key, value, headers, omitted) {
@@ -37,7 +37,7 @@ export function entry(page, row, { topic, partition }) {
     topic ? [h("span", { class: "partition muted" }, `${partition}`), h("span", { class: "offset" }, `${offset ?? "–"}`)] : h("span", { class: "position" }, pos),
     h("time", { class: "muted" }, untimed ? "no timestamp" : distant ?? timestamp(ts)), key && h("span", { class: "record-key" }, brief(key)),
     h("span", { class: "line" }, brief(value)), headerCount > 0 && h("span", { class: "header-count muted" }, count(headerCount, "header")));
-  const element = h("details", { class: "row" }, summary);
+  const element = h("details", { class: row.log ? "row log" : "row" }, summary);
   const facts = () => {
     const [name, partition] = stream.split("/").slice(-2);
     return note(untimed ? "No timestamp" : distant ? `Timestamp ${distant} (probably not in milliseconds)` : ts, offset !== undefined && [" · ", link(`Partition ${partition}, offset ${offset}`, "topic", { name, partition, offset })],
@@ -45,6 +45,6 @@ export function entry(page, row, { topic, partition }) {
   };
   const details = () => (key ? recordDetails(key, value, headers, headerCount - headers.length) : h("div", { class: "payload" }, value.expand()));
   element.addEventListener("toggle", () => element.append(details(), facts()), { once: true });
-  const searched = [...Array.from(summary.children, (e) => e.textContent), txn, key.text, value.text, ...headers.map(([k, v]) => `${k.text}: ${v.text}`)].join(" ");
+  const searched = [...Array.from(summary.children, (e) => e.textContent), txn, key.text, value.searched ?? value.text, ...headers.map(([k, v]) => `${k.text}: ${v.text}`)].join(" ");
   return { pos, offset, time, token: row.token, element, searched };
 }

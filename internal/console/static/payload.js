@@ -1,6 +1,5 @@
 import { badge, h, multiline } from "./dom.js";
-import { bytes } from "./format.js";
-import { hex, logRecord } from "./otlp.js";
+import { bytes, count } from "./format.js";
 
 const MAX_TEXT = 16_384;
 const MAX_DECODED = 1 << 20;
@@ -8,6 +7,11 @@ const MAX_HEX = 1024;
 const FRAME = 5; // bytes: a zero and the schema ID
 const FORMATS = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON" };
 
+const [WARN, ERROR] = [13, 17]; // OpenTelemetry's severity numbers
+// The time, the severity, the service, and the rest of a line of --format logs.
+const LOG_LINE = /^[^ ]+ ("(?:[^"\\]|\\.)*"|[^ ]+) +("(?:[^"\\]|\\.)*"|[^ ]+) ?(.*)/;
+
+const hex = (data) => Array.from(data, (b) => b.toString(16).padStart(2, "0")).join(" ");
 const clip = (text) => [multiline(text.slice(0, MAX_TEXT)), text.length > MAX_TEXT && badge("truncated; download the row")];
 
 // A log line in another encoding, or cut within a character, has only a few invalid bytes.
@@ -42,7 +46,7 @@ function json(text) {
 
 // Describes a key or value that starts with a schema ID. Its bytes are shown even if they are valid UTF-8.
 function framed({ id, type, text, error }, start, plain) {
-  const dump = () => [hex(start.subarray(0, MAX_HEX), " "), start.length > MAX_HEX && " … (download the row for the rest)"];
+  const dump = () => [hex(start.subarray(0, MAX_HEX)), start.length > MAX_HEX && " … (download the row for the rest)"];
   const raw = () => h("details", { class: "fold" }, h("summary", {}, "Raw bytes"), dump());
   if (error) {
     // Framed JSON is readable without its schema.
@@ -55,30 +59,33 @@ function framed({ id, type, text, error }, start, plain) {
   return { label: badge(`${FORMATS[type]} ${id}`), text, expand: () => [isJSON(text) ? json(text) : clip(text), raw()] };
 }
 
-// Returns a row's searchable text, a badge to put before it, and a function that gives its expanded form.
-export function describe(row, mayBeLog = true) {
-  if (!row.payload_schema) return unframed(row, mayBeLog);
-  const base64 = row.payload_base64?.slice(0, 2 * MAX_HEX);
-  const start = base64 ? Uint8Array.from(atob(base64), (c) => c.charCodeAt(0)) : new TextEncoder().encode(row.payload.slice(0, MAX_HEX + 2));
-  return framed(row.payload_schema, start, row.payload_schema.error && unframed(row, false));
+// Describes a row of OTLP logs, which the server has decoded. Its summary is the first record's line.
+function logRecords({ text: whole, severity, records = 1, body, attributes, resource }) {
+  const text = structuredClone(whole.slice(0, MAX_DECODED));
+  const [first, level, service, rest] = text.slice(0, MAX_TEXT).match(LOG_LINE) ?? ["", "-", "-", text];
+  const item = (term, value) => value && value !== "{}" && [h("dt", { class: "muted" }, term), h("dd", {}, isJSON(value) ? json(value) : clip(value))];
+  const label = h("span", {}, badge(level.slice(0, 20), `level ${severity >= ERROR ? "bad" : severity >= WARN ? "warn" : ""}`),
+    records > 1 && badge(count(records, "record")), h("bdi", { class: "key" }, service.slice(0, 60)), " ");
+  const fields = () => h("dl", {}, item("Line", first), item("Body", body), item("Attributes", attributes), item("Resource", resource));
+  return { label, text: rest, searched: text, expand: () => (records > 1 ? clip(text) : fields()) };
 }
 
-function unframed(row, mayBeLog) {
+// Returns a row's searchable text, a badge to put before it, and a function that gives its expanded form.
+export function describe(row) {
+  if (row.log) return logRecords(row.log);
+  if (!row.payload_schema) return unframed(row);
+  const base64 = row.payload_base64?.slice(0, 2 * MAX_HEX);
+  const start = base64 ? Uint8Array.from(atob(base64), (c) => c.charCodeAt(0)) : new TextEncoder().encode(row.payload.slice(0, MAX_HEX + 2));
+  return framed(row.payload_schema, start, row.payload_schema.error && unframed(row));
+}
+
+function unframed(row) {
   const binary = row.payload_base64 !== undefined;
   const whole = binary ? atob(row.payload_base64) : row.payload ?? "";
   const text = structuredClone(whole.slice(0, MAX_DECODED)); // a slice would keep the whole row in memory
-  const encode = (part) => (binary ? Uint8Array.from(part, (c) => c.charCodeAt(0)) : new TextEncoder().encode(part));
-  // An OTLP row starts with the tag 0x0a, and can be valid UTF-8.
-  const log = mayBeLog && text[0] === "\n" && whole.length <= MAX_DECODED && logRecord(encode(text));
-  if (log) {
-    const tone = /^(error|fatal)/i.test(log.severity) ? "bad" : /^warn/i.test(log.severity) ? "warn" : "";
-    return {
-      label: badge(log.severity.slice(0, 20), tone), text: [log.body, ...log.attributes].join("  "),
-      expand: () => [clip(log.body), h("div", { class: "muted" }, clip(log.attributes.join("\n")))],
-    };
-  }
   if (binary) {
-    const digits = hex(encode(text.slice(0, MAX_HEX)), " ");
+    const encode = (part) => Uint8Array.from(part, (c) => c.charCodeAt(0));
+    const digits = hex(encode(text.slice(0, MAX_HEX)));
     const dump = () => [digits, text.length > MAX_HEX && " …"];
     const decode = (part) => new TextDecoder().decode(encode(part));
     if (isMostlyText(decode(text.slice(0, MAX_HEX)))) {

@@ -28,14 +28,14 @@ export function precedes(a, b) {
 
 // Reads up to size consecutive rows, oldest first, and converts each with keep. gaps describes the
 // deleted or lost rows among them, open means that the read stopped at an open transaction, and
-// next continues after the last row.
-export function readPage(api, { stream, topic }, place, keep, size = PAGE) {
-  return readRows(api, stream, place, keep, size).catch((error) => (topic && isAbsent(error) ? { rows: [], gaps: [] } : Promise.reject(error)));
+// next continues after the last row. noSeverity means that the source's filter omitted rows without a severity.
+export function readPage(api, { stream, topic, filter }, place, keep, size = PAGE) {
+  return readRows(api, { stream, filter }, place, keep, size).catch((error) => (topic && isAbsent(error) ? { rows: [], gaps: [] } : Promise.reject(error)));
 }
 
-async function readRows(api, name, { from, after, before, since, offset }, keep, size) {
+async function readRows(api, { stream: name, filter }, { from, after, before, since, offset }, keep, size) {
   const page = { rows: [], gaps: [] };
-  const onEnd = (marker) => (page.open = marker.open_transaction);
+  const onEnd = (marker) => Object.assign(page, { open: marker.open_transaction, noSeverity: marker.no_severity });
   if (since || offset) {
     // Timestamps need not be in order, so a time filter on the page itself would skip rows.
     const [first] = await Array.fromAsync(api.lines(rowsPath(name), { since, offset, limit: 1 }, undefined, onEnd));
@@ -48,8 +48,8 @@ async function readRows(api, name, { from, after, before, since, offset }, keep,
     let epoch, term;
     const onHeaders = (headers) => ([epoch, term] = [Number(headers.get("Strandline-Epoch")), headers.get("Strandline-Term")]);
     try {
-      for await (const row of api.records(rowsPath(name), { ...start, ...end, limit: end.tail ?? size - page.rows.length }, onHeaders, onEnd)) {
-        if (position(row) === before) continue;
+      for await (const row of api.records(rowsPath(name), { ...start, ...end, ...filter, limit: end.tail ?? size - page.rows.length }, onHeaders, onEnd)) {
+        if (row.position || position(row) === before) continue; // the former is the progress of a filter
         page.rows.push(keep(row));
         // With a token, the next read fails if a failover has replaced the row.
         page.next = row.token ?? (row.epoch === epoch ? `e${epoch}.t${term}.${row.seq}` : position(row));

@@ -1,12 +1,12 @@
 // The row browser: pages, the live tail, the filter and downloads.
 import { button, card, field, filterField, form, h, navigate, note, patch, warning, withQuery } from "./dom.js";
 import { entry, recordHeadings } from "./entry.js";
+import { describeFilter, MAX_SEARCH, NO_SEVERITY, serverFilter, severityField, streamFilter } from "./filters.js";
 import { bytes, contains, count, number, sentence } from "./format.js";
 import { PAGE, positionOrTime, precedes, readPage, readRange, rowSize, rowsPath } from "./rowreads.js";
 
 const TAIL_ROWS = 200;
 const TAIL_BYTES = 32 << 20;
-const MAX_SEARCH = 340; // characters; the server accepts 1,024 bytes
 const PLACES = ["from", "after", "before", "since", "offset", "tail"];
 const READ_ERRORS = {
   "forked": "a failover replaced the rows at this position; select Newest or Older to continue",
@@ -77,18 +77,19 @@ export class RowList {
     for (const e of entries) e.element.hidden = Boolean(filter) && !contains(e.searched, filter);
     this.element.parentElement?.style.setProperty("--offset", `${entries.reduce((most, e) => Math.max(most, `${e.offset ?? ""}`.length), 6)}ch`);
     const matches = filter ? `${number(entries.filter((e) => !e.element.hidden).length)} of ` : "";
-    patch(this.caption, entries.length > 0 && `${matches}${count(entries.length, this.noun)}, ${this.describe(entries)}`,
+    patch(this.caption, entries.length > 0 && `${matches}${count(entries.length, this.noun)}${this.records ? "" : describeFilter(this.params)}, ${this.describe(entries)}`,
       deleted > 0 && warning(`${count(deleted, this.noun)} of this page ${deleted === 1 ? "has" : "have"} been deleted.`));
   }
 }
 
 // Typing filters the loaded records of a list, if there is one. Submitting searches the whole topic.
 export function topicFilter(page, list) {
-  const { name, search } = page.params;
+  const { name, search, severity } = page.params;
   const input = list ? filterField("Filter the loaded records", page, "topic", () => list.filter()) : field("Keys, values and headers", { name: "filter", type: "search", value: search });
   input.className = "filter";
-  Object.assign(input.lastChild, { required: true, maxLength: MAX_SEARCH });
-  return form(({ filter }) => navigate("topic", { name, search: filter }), input, h("button", {}, "Search topic"));
+  input.lastChild.maxLength = MAX_SEARCH;
+  const submit = (values) => (values.filter || values.severity || !list ? navigate("topic", { name, search: values.filter, severity: values.severity }) : input.lastChild.focus());
+  return form(submit, input, severityField(severity, severity ? "" : "for-logs"), h("button", {}, "Search topic"));
 }
 
 function follow(page, list, source) {
@@ -99,9 +100,12 @@ function follow(page, list, source) {
     [queue, queued, skipped, timer] = [[], 0, false, null];
   };
   list.add([], 0);
+  const waiting = note(`Waiting for new ${list.noun}s${describeFilter(source.filter)}. Keeps the latest ${TAIL_ROWS}.`,
+    /\/[^/]+\/\d+$/.test(source.stream) && " An open Kafka transaction holds back later records.", source.filter.severity && ` ${NO_SEVERITY}`);
   return page.once(async () => {
-    for await (const row of page.api.records(rowsPath(source.stream), { ...start, follow: true })) {
-      start = { after: row.token };
+    for await (const row of page.api.records(rowsPath(source.stream), { ...start, ...source.filter, follow: true })) {
+      start = { after: row.position ?? row.token };
+      if (row.position) continue; // the filter has omitted the rows up to here
       queue.push(row);
       queued += rowSize(row);
       while (queue.length > 1 && (queue.length > TAIL_ROWS || queued > TAIL_BYTES)) {
@@ -110,7 +114,7 @@ function follow(page, list, source) {
       }
       timer ??= setTimeout(draw, 200);
     }
-  }, note(`Waiting for new ${list.noun}s. Keeps the latest ${TAIL_ROWS}.`, /\/[^/]+\/\d+$/.test(source.stream) && " An open Kafka transaction holds back later records."));
+  }, waiting);
 }
 
 function save(name, blob) {
@@ -161,8 +165,9 @@ export function rowBrowser(page, list, source, picker) {
     if (hash !== location.hash) history.pushState(null, "", hash);
   };
   const showTop = () => element.getBoundingClientRect().top < 0 && element.scrollIntoView();
+  const filtered = () => ({ ...source, filter: records ? {} : serverFilter(params) });
   const load = async (api, place, arrive) => {
-    const found = await readPage(api, source, place, (row) => entry(page, row, source)).catch((error) => {
+    const found = await readPage(api, filtered(), place, (row) => entry(page, row, source)).catch((error) => {
       error.message = READ_ERRORS[error.body?.code] ?? error.message;
       if (!api.signal.aborted) showTop();
       throw error;
@@ -184,8 +189,10 @@ export function rowBrowser(page, list, source, picker) {
     }
     if (target && !warnings.length) target.scrollIntoView({ block: "nearest" });
     else showTop();
+    const sought = `${noun}s${describeFilter(filtered().filter)}`;
     return [warnings.map((text) => warning(text)),
-      !rows.length && note(place.before ? `No older ${noun}s.` : place.after ? `No newer ${noun}s.` : wanted ? `No ${noun}s at or after ${wanted}.` : `No ${noun}s.`)];
+      !rows.length && note(place.before ? `No older ${sought}.` : place.after ? `No newer ${sought}.` : wanted ? `No ${sought} at or after ${wanted}.` : `No ${sought}.`),
+      found.noSeverity && note(NO_SEVERITY)];
   };
   const open = (place, arrive = remember) => {
     request?.close();
@@ -195,7 +202,14 @@ export function rowBrowser(page, list, source, picker) {
       next = null;
       arrive(place);
     }
-    state.replaceChildren(place.tail ? follow(request, list, source) : request.once(() => load(api, place, arrive)));
+    state.replaceChildren(place.tail ? follow(request, list, filtered()) : request.once(() => load(api, place, arrive)));
+  };
+  // A new filter keeps a live tail or a start time, and otherwise shows the newest matches.
+  const reload = () => {
+    const place = { tail: params.tail, since: params.since };
+    list.add([], 0);
+    remember(place);
+    open(place);
   };
   const step = (text, place) => button(text, () => open(list.entries.length ? place() : {}));
   const live = button("Live tail", () => open({ tail: live.ariaPressed === "true" ? null : "true" }));
@@ -209,7 +223,7 @@ export function rowBrowser(page, list, source, picker) {
     h("div", { class: "toolbar sticky" }, picker,
       form(go, field(`Go to ${records ? "an offset" : "a position"} or time`,
         { name: "place", value: params.since ?? params.offset, placeholder: `${records ? "42" : "1.200"}, 10m or 2026-01-02 15:04` }), h("button", {}, "Go")),
-      records ? topicFilter(page, list) : filterField("Filter the loaded rows", page, view, () => list.filter()),
+      records ? topicFilter(page, list) : streamFilter(page, list, reload),
       h("div", { class: "buttons" }, live, button("Newest", () => open({})),
         step("Newer", () => ({ after: next ?? list.entries.at(-1).token })),
         step("Older", () => ({ before: list.entries[0].pos })), button("Oldest", () => open({ from: "start" })))),

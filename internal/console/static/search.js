@@ -1,6 +1,7 @@
 // The search of a whole topic: its workers, progress and matches.
-import { button, card, h, link, patch, warning } from "./dom.js";
+import { button, card, h, link, note, patch, warning } from "./dom.js";
 import { entry, recordHeadings } from "./entry.js";
+import { NO_SEVERITY } from "./filters.js";
 import { count, number, ranges, sentence, sum } from "./format.js";
 import { rowSize } from "./rowreads.js";
 import { RowList, topicFilter } from "./rows.js";
@@ -40,7 +41,7 @@ class TopicSearch {
 
   constructor(page, sources) {
     this.page = page;
-    this.partitions = sources.map((source) => new PartitionSearch(source, page.params.search));
+    this.partitions = sources.map((source) => new PartitionSearch(source, page.params));
   }
 
   get #full() {
@@ -99,7 +100,7 @@ class TopicSearch {
     patch(this.status, h("progress", { max: partitions.length, value: sum(partitions, (p) => p.fraction), "aria-label": "Search progress" }),
       h("p", {}, h("strong", {}, headline), ` ${number(this.#matches)} of ${count(sum(partitions, (p) => p.rows), "record")} matched`,
         earlier > 0 && ` (${number(earlier)} on earlier pages)`, `. Finished ${number(partitions.filter((p) => p.done).length)} of ${count(partitions.length, "partition")}.`),
-      warnings.map((text) => warning(text)));
+      warnings.map((text) => warning(text)), partitions.some((p) => p.noSeverity) && note(NO_SEVERITY));
   }
 }
 

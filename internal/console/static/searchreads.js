@@ -16,8 +16,9 @@ export class PartitionSearch {
   #end = null;
   #last = null;
 
-  constructor(source, text) {
-    Object.assign(this, { source, text });
+  constructor(source, { search, severity }) {
+    // A text alone makes a read a search.
+    Object.assign(this, { source, filter: { contains: search, severity, paged: severity && "true" } });
   }
 
   // An estimate, because offsets have gaps.
@@ -73,8 +74,9 @@ export class PartitionSearch {
   async #read(api, range) {
     let marker;
     try {
-      const params = { ...range, contains: this.text, limit: STEP_MATCHES };
+      const params = { ...range, ...this.filter, limit: STEP_MATCHES };
       const matches = await Array.fromAsync(api.records(rowsPath(this.source.stream), params, undefined, (end) => (marker = end)));
+      this.noSeverity ||= marker.no_severity;
       if (marker.open_transaction) this.omissions.add(OPEN);
       return { matches, searched: marker.searched };
     } catch (error) {

@@ -87,7 +87,7 @@ function partitionField(page, t, name, placeholder) {
 const allSources = (t) => Array.from({ length: t.partitions }, (_, partition) => ({ stream: `${streamPrefix(t)}${t.topic}/${partition}`, topic: t.topic, partition }));
 
 function records(page, t) {
-  if (page.params.search) return topicSearch(page, allSources(t));
+  if (page.params.search || page.params.severity) return topicSearch(page, allSources(t));
   const chosen = page.params.partition ?? (t.partitions === 1 ? 0 : null);
   const picker = t.partitions > 1 && partitionField(page, t, "partition", t.partitions > WINDOW ? "" : "All");
   const sources = t.details.map(({ stream }, i) => ({ stream, topic: t.topic, partition: t.first + i }));
