@@ -42,7 +42,7 @@ func (b *Bundle) WriteTo(w io.Writer, opt BundleOptions) (*Footer, error) {
 	}
 	f := &Footer{Kind: ObjSlot, Object: opt.Object, Created: opt.Created, Writer: opt.Writer, Slot: &slot}
 	out := bundleWriter{b: b, o: NewObjectWriter(w, f), cutter: bundleCutter{b: b, rest: b.order}, awaitTurn: opt.AwaitTurn}
-	out.o.f.Chunks = make([]Chunk, 0, len(b.streams))
+	out.o.f.Chunks = make([]Chunk, 0, len(b.streams)+int(b.slot.Length/ChunkReadTarget))
 	if b.slot.Length <= smallBundle {
 		out.encoder = smallEncoders.Get().(*sectionEncoder)
 		defer smallEncoders.Put(out.encoder)

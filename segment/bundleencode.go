@@ -1,6 +1,9 @@
 package segment
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // encodedChunk is a chunk that is ready to be written.
 type encodedChunk struct {
@@ -14,7 +17,6 @@ type sectionEncoder struct {
 	reader sectionReader
 	chunks []encodedChunk // the result of encode, valid until the next call of any method
 	pack   []byte         // the last chunk, compressed
-	saved  []byte         // the compressed chunks before it
 }
 
 // measure estimates the compression ratio of some frames from their first block.
@@ -29,7 +31,7 @@ func (e *sectionEncoder) measure(b *Bundle, frames []uint32) (float64, error) {
 }
 
 func (e *sectionEncoder) encode(b *Bundle, s section) error {
-	e.chunks, e.saved = e.chunks[:0], e.saved[:0]
+	e.chunks = slices.Grow(e.chunks[:0], len(s.chunks))
 	raw, err := e.reader.read(b, s)
 	if err != nil {
 		return err
@@ -56,11 +58,11 @@ func (e *sectionEncoder) encodeFrames(b *Bundle, frames []uint32, raw []byte) (r
 			n = b.framesWithin(frames[:n-1], rawTarget(chunk.ratio))
 			continue
 		}
-		frames, raw = frames[n:], raw[size:]
-		if len(raw) > 0 && chunk.meta.Codec != CodecNone { // the next chunk overwrites e.pack
-			e.saved = append(e.saved, chunk.stored...)
-			chunk.stored = e.saved[len(e.saved)-len(chunk.stored):]
+		if size < int64(len(raw)) && chunk.meta.Codec != CodecNone {
+			// The next chunk overwrites e.pack, and this one's frames are no longer needed.
+			chunk.stored = append(raw[:0:size], chunk.stored...)
 		}
+		frames, raw = frames[n:], raw[size:]
 		e.chunks = append(e.chunks, chunk)
 		if len(frames) > 0 {
 			n = b.framesWithin(frames, rawTarget(chunk.ratio))

@@ -61,7 +61,7 @@ func PlanBundle(r io.ReaderAt, size int64) (*Bundle, error) {
 		return nil, placed(corrupt(0, "the segment is not sealed"), s.uuid, s.start.ID, s.off)
 	}
 	b.identify(s, consumers)
-	b.sort(names)
+	b.sort(names, ranks)
 	return b, nil
 }
 
@@ -142,16 +142,12 @@ func (b *Bundle) identify(s *Scanner, consumers map[string]Seq) {
 
 // sort renumbers the streams by name and orders the frames by stream: a
 // counting sort, which keeps the frames of a stream in their order.
-func (b *Bundle) sort(names []string) {
-	b.streams = slices.Clone(names)
+func (b *Bundle) sort(names []string, numbers map[string]uint32) {
+	b.streams = names
 	slices.Sort(b.streams)
-	rank := make(map[string]uint32, len(names))
-	for i, n := range b.streams {
-		rank[n] = uint32(i)
-	}
 	renumber := make([]uint32, len(names))
-	for i, n := range names {
-		renumber[i] = rank[n]
+	for rank, name := range b.streams {
+		renumber[numbers[name]] = uint32(rank)
 	}
 	at := make([]uint32, len(names)+1)
 	for i := range b.places {

@@ -10,6 +10,8 @@ import (
 const (
 	// zstdWindow bounds what a decoder must keep, and an encoder looks back.
 	zstdWindow = 4 << 20
+	// smallWindow is for input that fits it. The result is the same, but an encoder keeps twice its window.
+	smallWindow = 1 << 20
 	// zstdBlockMax is the most that one block decodes to, zstdBlockMin the bytes
 	// its header takes: together they bound what stored bytes can ask for.
 	zstdBlockMax = 128 << 10
@@ -19,8 +21,9 @@ const (
 // The pools keep coders for reuse: building one costs more than a small chunk.
 // They hold no state that outlives a call, and start no goroutines.
 var (
-	zstdEncoders = coders[*zstd.Encoder]{pool: sync.Pool{New: func() any { return newEncoder() }}}
-	zstdDecoders = coders[*zstd.Decoder]{pool: sync.Pool{New: func() any { return newDecoder() }}}
+	zstdEncoders        = coders[*zstd.Encoder]{pool: sync.Pool{New: func() any { return newEncoder() }}}
+	smallWindowEncoders = coders[*zstd.Encoder]{pool: sync.Pool{New: func() any { return newSmallWindowEncoder() }}}
+	zstdDecoders        = coders[*zstd.Decoder]{pool: sync.Pool{New: func() any { return newDecoder() }}}
 
 	// zstdMatchers are for input that looks random. They find repeats as zstdEncoders do, but
 	// do not try entropy coding on a block without any.
@@ -62,6 +65,7 @@ func (c *coders[T]) put(v T) {
 // one that was made inside a bubble is no use to the next. It is called once, before them.
 func KeepCoders(n int) {
 	zstdEncoders.fill(n, newEncoder, func(e *zstd.Encoder) { e.EncodeAll([]byte{0}, nil) })
+	smallWindowEncoders.fill(n, newSmallWindowEncoder, func(e *zstd.Encoder) { e.EncodeAll([]byte{0}, nil) })
 	zstdMatchers.fill(n, newMatcher, func(e *zstd.Encoder) { e.EncodeAll([]byte{0}, nil) })
 	zstdDecoders.fill(n, newDecoder, func(*zstd.Decoder) {})
 }
@@ -82,15 +86,23 @@ func (c *coders[T]) fill(n int, build func() T, first func(T)) {
 // of hex or base64. Level: measured in BenchmarkZstd;
 // SpeedFastest keeps settle above its goal of 150 MB/s on half a machine, and
 // the next level saves a few per cent more at less than two thirds of the speed.
-func newEncoder() *zstd.Encoder { return encoderWith(zstd.WithAllLitEntropyCompression(true)) }
+func newEncoder() *zstd.Encoder {
+	return encoderWith(zstdWindow, zstd.WithAllLitEntropyCompression(true))
+}
 
-func newMatcher() *zstd.Encoder { return encoderWith(zstd.WithAllLitEntropyCompression(false)) }
+func newSmallWindowEncoder() *zstd.Encoder {
+	return encoderWith(smallWindow, zstd.WithAllLitEntropyCompression(true))
+}
+
+func newMatcher() *zstd.Encoder {
+	return encoderWith(zstdWindow, zstd.WithAllLitEntropyCompression(false))
+}
 
 // encoderWith does not use the low-memory mode, which saves one window of memory but copies the
 // whole window for every block after the first 4 MiB. The window precedes the level, which would
 // otherwise halve the blocks and make compression a tenth slower.
-func encoderWith(option zstd.EOption) *zstd.Encoder {
-	return must(zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(zstdWindow),
+func encoderWith(window int, option zstd.EOption) *zstd.Encoder {
+	return must(zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(window),
 		zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderCRC(false), zstd.WithSingleSegment(true), option))
 }
 
@@ -123,8 +135,11 @@ func compress(dst, raw []byte) []byte { return compressFor(chunkGain, dst, raw) 
 
 func compressFor(needed gain, dst, raw []byte) []byte {
 	encoders := &zstdEncoders
-	if looksRandom(raw, needed) {
+	switch {
+	case looksRandom(raw, needed):
 		encoders = &zstdMatchers
+	case len(raw) <= smallWindow:
+		encoders = &smallWindowEncoders
 	}
 	e := encoders.get()
 	defer encoders.put(e)

@@ -3,6 +3,7 @@ package segment
 import (
 	"bytes"
 	"encoding/base64"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -48,5 +49,17 @@ func TestSlightGainsAreKeptOnRequest(t *testing.T) {
 	}
 	if got := len(compressFor(anyGain, nil, raw)); got > len(raw)*93/100 {
 		t.Errorf("%d bytes became %d", len(raw), got)
+	}
+}
+
+func TestSmallWindowCompressesAlike(t *testing.T) {
+	var raw []byte
+	for i := 0; len(raw) < smallWindow; i++ {
+		raw = fmt.Appendf(raw, `{"user":%d,"trace":"%x"}`, i%977, i*i*2654435761)
+	}
+	for _, size := range []int{1000, zstdBlockMax + 1, smallWindow} {
+		if got, want := compress(nil, raw[:size]), newEncoder().EncodeAll(raw[:size], nil); !bytes.Equal(got, want) {
+			t.Errorf("%d bytes became %d, want the same %d as with the large window", size, len(got), len(want))
+		}
 	}
 }
