@@ -28,9 +28,10 @@ type carried struct {
 
 	pending []*carriedChange // queued behind them
 	// The last pending change of each name.
-	cursorOf   map[string]*carriedChange
-	producerOf map[string]*carriedChange
-	consumersN int // consumers there will be when all that is pending is durable
+	cursorOf    map[string]*carriedChange
+	producerOf  map[string]*carriedChange
+	mostPending int // at any time so far
+	consumersN  int // consumers there will be when all that is pending is durable
 
 	// removed has, of each consumer that was removed, the segment that says so; below
 	// sealFirst they are not remembered one by one.
@@ -178,10 +179,7 @@ func (ch *carriedChange) replaces(previous *carriedChange) bool {
 // apply is the frame's effect.
 func (ch *carriedChange) apply(cursors map[string]segment.Seq, producers *segment.Producers) {
 	if ch.kind == segment.KindBatch {
-		segment.ApplyProducer(producers, ch.producer)
-		if ch.digest.First != 0 {
-			producers.AddDigests(ch.digest)
-		}
+		segment.ApplyDigested(producers, ch.producer, ch.digest)
 		return
 	}
 	segment.ApplyConsumer(cursors, ch.kind, ch.consumer)
@@ -206,16 +204,19 @@ func (c *carried) queue(ch carriedChange) {
 		c.cursorOf[ch.consumer.Name] = &ch
 	}
 	c.pending = append(c.pending, &ch)
+	c.mostPending = max(c.mostPending, len(c.pending))
 }
 
 // settle moves what became durable over, in order, and drops what never will; mu is
 // held. What was refused is dropped before anything is numbered behind it: the log
 // takes nothing until unstall has been by.
 func (c *carried) settle() {
-	n := 0
-	for ; n < len(c.pending) && isDone(c.pending[n].ticket); n++ {
-		ch := c.pending[n]
-		if n+1 < len(c.pending) && c.pending[n+1].replaces(ch) {
+	n := c.finished()
+	if n == 0 {
+		return
+	}
+	for i, ch := range c.pending[:n] {
+		if i+1 < n && c.pending[i+1].replaces(ch) {
 			continue
 		}
 		// The ticket is done, so this does not wait.
@@ -223,18 +224,40 @@ func (c *carried) settle() {
 			ch.apply(c.cursors, c.producers)
 			c.trackChange(ch, end)
 		}
+	}
+	c.unlist(c.pending[:n])
+	if c.pending = slices.Delete(c.pending, 0, n); len(c.pending) == 0 {
+		c.consumersN = len(c.cursors)
+	}
+}
+
+// finished counts the leading changes whose write has ended. Many of them share one.
+func (c *carried) finished() int {
+	for i, ch := range c.pending {
+		sameWrite := i > 0 && ch.ticket.Done() == c.pending[i-1].ticket.Done()
+		if !sameWrite && !isDone(ch.ticket) {
+			return i
+		}
+	}
+	return len(c.pending)
+}
+
+// unlist removes the leading changes from cursorOf and producerOf.
+func (c *carried) unlist(changes []*carriedChange) {
+	// Clearing a map takes time for its largest size so far, so it pays only for many changes.
+	const many = 16
+	if len(changes) == len(c.pending) && len(changes) >= many && len(changes)*many >= c.mostPending {
+		clear(c.cursorOf)
+		clear(c.producerOf)
+		return
+	}
+	for _, ch := range changes {
 		if c.cursorOf[ch.consumer.Name] == ch {
 			delete(c.cursorOf, ch.consumer.Name)
 		}
 		if c.producerOf[ch.producer.ID] == ch {
 			delete(c.producerOf, ch.producer.ID)
 		}
-	}
-	if n == 0 {
-		return
-	}
-	if c.pending = slices.Delete(c.pending, 0, n); len(c.pending) == 0 {
-		c.consumersN = len(c.cursors)
 	}
 }
 

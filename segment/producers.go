@@ -19,8 +19,10 @@ type Producers struct {
 	uses       uint64
 	evicted    *producerEntry // reused for the next new producer
 
-	digests map[Seq]RowsDigest // by the append's first row
-	idBytes int
+	// digests has those of AddDigests, by the append's first row. ApplyDigested keeps its own in the entries.
+	digests  map[Seq]RowsDigest
+	digested int // entries with their own
+	idBytes  int
 
 	limit   int // 0 for MaxProducers
 	onEvict func(Producer, RowsDigest)
@@ -28,6 +30,7 @@ type Producers struct {
 
 type producerEntry struct {
 	Producer
+	digest    RowsDigest // First is 0 if it has none
 	lastUse   uint64
 	namespace *useList
 	links     [2]struct{ prev, next *producerEntry } // at inAll and inNamespace
@@ -115,15 +118,36 @@ func (s *Producers) AddDigests(digests ...RowsDigest) {
 
 // Digest returns the digest of p's append, if one is recorded.
 func (s *Producers) Digest(p Producer) (RowsDigest, bool) {
+	if e := s.byID[namespace.Entry(p.ID)]; e != nil && e.First == p.First {
+		return s.digestOf(e)
+	}
 	d, ok := s.digests[p.First]
 	return d, ok
 }
 
+func (s *Producers) digestOf(e *producerEntry) (RowsDigest, bool) {
+	if e.digest.First != 0 {
+		return e.digest, true
+	}
+	d, ok := s.digests[e.First]
+	return d, ok
+}
+
+func (s *Producers) dropDigest(e *producerEntry) {
+	if e.digest.First != 0 {
+		e.digest = RowsDigest{}
+		s.digested--
+	}
+	delete(s.digests, e.First)
+}
+
+func (s *Producers) digestCount() int { return len(s.digests) + s.digested }
+
 // Digests returns the recorded digests in the order of List.
 func (s *Producers) Digests() (out []RowsDigest) {
-	out = slices.Grow(out, len(s.digests))
-	for e := s.used.front; e != nil && len(out) < len(s.digests); e = e.links[inAll].next {
-		if d, ok := s.Digest(e.Producer); ok {
+	out = slices.Grow(out, s.digestCount())
+	for e := s.used.front; e != nil && len(out) < s.digestCount(); e = e.links[inAll].next {
+		if d, ok := s.digestOf(e); ok {
 			out = append(out, d)
 		}
 	}
@@ -133,7 +157,7 @@ func (s *Producers) Digests() (out []RowsDigest) {
 // Size estimates the bytes that the table takes in a SegmentStart.
 func (s *Producers) Size() int {
 	const numberBytes, digestBytes = 12, 20
-	return s.idBytes + s.Len()*numberBytes + len(s.digests)*digestBytes
+	return s.idBytes + s.Len()*numberBytes + s.digestCount()*digestBytes
 }
 
 // Len is how many are remembered.
@@ -156,13 +180,16 @@ func (s *Producers) List() []Producer {
 // recently used one. Beyond MaxProducers the least recently used is forgotten,
 // but the producers of limited tokens keep a share for each set of stream prefixes.
 // The batches of a request to many streams count as one producer.
-func ApplyProducer(s *Producers, p Producer) {
+func ApplyProducer(s *Producers, p Producer) { ApplyDigested(s, p, RowsDigest{}) }
+
+// ApplyDigested is ApplyProducer for an append with a digest, unless that is zero. It costs less than AddDigests.
+func ApplyDigested(s *Producers, p Producer, d RowsDigest) {
 	p.ID = namespace.Entry(p.ID)
 	s.uses++
 	e, ok := s.byID[p.ID]
 	if ok {
-		if e.First != p.First {
-			delete(s.digests, e.First)
+		if e.First != p.First || d.First != 0 {
+			s.dropDigest(e)
 		}
 		s.used.remove(e)
 		e.namespace.remove(e)
@@ -170,6 +197,10 @@ func ApplyProducer(s *Producers, p Producer) {
 		e = s.add(p.ID)
 	}
 	e.Producer, e.lastUse = p, s.uses
+	if d.First != 0 {
+		e.digest = d
+		s.digested++
+	}
 	s.used.pushBack(e)
 	e.namespace.pushBack(e)
 	if s.used.len > s.capacity() {
@@ -212,11 +243,12 @@ func (s *Producers) evict() {
 		delete(s.namespaces, own)
 	}
 	if s.onEvict != nil {
-		s.onEvict(oldest.Producer, s.digests[oldest.First])
+		d, _ := s.digestOf(oldest)
+		s.onEvict(oldest.Producer, d)
 	}
 	s.used.remove(oldest)
 	delete(s.byID, oldest.ID)
-	delete(s.digests, oldest.First)
+	s.dropDigest(oldest)
 	s.idBytes -= len(oldest.ID)
 	s.evicted = oldest
 }

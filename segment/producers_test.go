@@ -77,3 +77,28 @@ func TestBatchProducer(t *testing.T) {
 		}
 	}
 }
+
+func TestDigestsInEntriesEqualAddedOnes(t *testing.T) {
+	var applied, added Producers
+	var evicted [2][]RowsDigest
+	applied.EvictTo(5, func(_ Producer, d RowsDigest) { evicted[0] = append(evicted[0], d) })
+	added.EvictTo(5, func(_ Producer, d RowsDigest) { evicted[1] = append(evicted[1], d) })
+	for i := range Seq(200) {
+		p, d := Producer{ID: fmt.Sprint(i * i % 13), First: i + 1, Last: i + 1}, RowsDigest{}
+		if i%3 != 0 {
+			d = RowsDigest{First: p.First, Sum: uint64(i)}
+			added.AddDigests(d)
+		}
+		ApplyDigested(&applied, p, d)
+		ApplyProducer(&added, p)
+		if got, found := applied.Digest(p); got != d || found != (d.First != 0) {
+			t.Fatalf("append %d has the digest %+v, want %+v", i, got, d)
+		}
+		if !slices.Equal(applied.Digests(), added.Digests()) || applied.Size() != added.Size() {
+			t.Fatalf("after append %d: got %v, want %v", i, applied.Digests(), added.Digests())
+		}
+	}
+	if len(evicted[0]) == 0 || !slices.Equal(evicted[0], evicted[1]) {
+		t.Errorf("evicted %v, want %v", evicted[0], evicted[1])
+	}
+}

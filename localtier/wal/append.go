@@ -3,7 +3,6 @@ package wal
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync/atomic"
 
 	"github.com/strandline/strandline/internal/streams/namespace"
@@ -34,8 +33,13 @@ type run struct {
 // runLists describe a run's frames. Later runs reuse their memory.
 type runLists struct {
 	marks     []int // where in buf each frame begins
-	producers []segment.Producer
-	digests   []segment.RowsDigest
+	producers []producerChange
+}
+
+// producerChange is a batch frame's effect on the producer table.
+type producerChange struct {
+	segment.Producer
+	digest segment.RowsDigest // may be zero
 }
 
 // await blocks until the run is done, or returns false if cancel is closed first.
@@ -135,25 +139,22 @@ func (l *Log) appendDigested(b *segment.Batch, d *segment.RowsDigest, packed *se
 	}
 	t, err := l.enqueue(r, buf, mark, segment.KindBatch, segment.Seq(len(b.Rows)))
 	if err == nil && b.Producer != "" {
-		r.addProducer(segment.Producer{ID: namespace.Entry(b.Producer), Sequence: b.Sequence, First: b.First, Last: b.Last()})
+		r.addProducer(b, d)
 	}
 	return t, err
 }
 
 // addProducer replaces the previous batch's entry if it is the same one, as for all batches of a request
-// to many streams. The table would keep only the last. The batch's own digest is already listed.
-func (r *runLists) addProducer(p segment.Producer) {
-	last := len(r.producers) - 1
-	if last < 0 || r.producers[last].ID != p.ID {
-		r.producers = append(r.producers, p)
-		return
+// to many streams. The table would keep only the last.
+func (r *runLists) addProducer(b *segment.Batch, d *segment.RowsDigest) {
+	p := producerChange{Producer: segment.Producer{ID: namespace.Entry(b.Producer), Sequence: b.Sequence, First: b.First, Last: b.Last()}}
+	if d != nil {
+		p.digest = *d
 	}
-	for i := max(len(r.digests)-2, 0); i < len(r.digests); i++ {
-		if r.digests[i].First == r.producers[last].First {
-			r.digests = slices.Delete(r.digests, i, i+1)
-		}
+	if last := len(r.producers) - 1; last >= 0 && r.producers[last].ID == p.ID {
+		r.producers = r.producers[:last]
 	}
-	r.producers[last] = p
+	r.producers = append(r.producers, p)
 }
 
 const maxDigestFrameBytes = segment.FrameHeaderBytes + 10 + 8 + 10
@@ -161,9 +162,6 @@ const maxDigestFrameBytes = segment.FrameHeaderBytes + 10 + 8 + 10
 func (l *Log) enqueueDigest(r *run, d segment.RowsDigest) error {
 	buf, mark := segment.BeginFrame(r.buf)
 	_, err := l.enqueue(r, segment.AppendDigest(buf, d), mark, segment.KindDigest, 0)
-	if err == nil {
-		r.digests = append(r.digests, d)
-	}
 	return err
 }
 

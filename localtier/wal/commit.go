@@ -197,9 +197,8 @@ func (l *Log) advance(r *run, end int64) {
 	for _, c := range r.consumers {
 		segment.ApplyConsumer(l.carried.consumers, c.kind, c.Consumer)
 	}
-	l.carried.producers.AddDigests(r.digests...)
 	for _, p := range r.producers {
-		segment.ApplyProducer(l.carried.producers, p)
+		segment.ApplyDigested(l.carried.producers, p.Producer, p.digest)
 	}
 	l.scheduleIndex()
 }
@@ -220,7 +219,7 @@ func (l *Log) recycle(r *run) {
 	}
 	if cap(r.marks) > 0 && len(l.spareLists) < spareBuffers {
 		clear(r.producers)
-		l.spareLists = append(l.spareLists, runLists{r.marks[:0], r.producers[:0], r.digests[:0]})
+		l.spareLists = append(l.spareLists, runLists{r.marks[:0], r.producers[:0]})
 	}
 	r.buf, r.runLists, r.consumers, r.opening = nil, runLists{}, nil, nil
 	if l.inflight == r {
