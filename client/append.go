@@ -172,7 +172,7 @@ func (c *Client) appendCall(stream string, rows []segment.Row, o AppendOptions) 
 // setRows gives an append its body and acknowledgement mode.
 func (q *call) setRows(b body, ack Ack) {
 	q.header, q.body, q.plain = http.Header{"Content-Type": {b.kind}}, b.bytes, b.plain
-	q.direct, q.loan = true, b.loan
+	q.direct, q.loan, q.memory = true, b.loan, b.memory
 	if b.encoding != Identity {
 		q.header.Set("Content-Encoding", string(b.encoding))
 	}

@@ -27,7 +27,8 @@ type body struct {
 	bytes    []byte
 	encoding Encoding // Identity: bytes are as they are
 	plain    func() ([]byte, error)
-	loan     *loan // of bytes; may be nil
+	loan     *loan   // of bytes; may be nil
+	memory   *[]byte // of bytes, if they are uncompressed and not lent; see Client.reuseBody
 }
 
 // bodies encodes rows. Its room is used again only where no request can still be reading it.
@@ -71,10 +72,10 @@ func (b *bodies) encoded(from int, plain bool, encode func(dst []byte) (string, 
 
 // uncompressed returns raw as a body, which lends room to its call if that is large.
 func (b *bodies) uncompressed(kind string, raw []byte, room *[]byte) body {
-	if len(raw) < minLentBytes {
-		return body{kind: kind, bytes: raw, encoding: Identity}
-	}
 	*room = raw
+	if len(raw) < minLentBytes {
+		return body{kind: kind, bytes: raw, encoding: Identity, memory: room}
+	}
 	return body{kind: kind, bytes: raw, encoding: Identity, loan: &loan{pool: &b.room, memory: room}}
 }
 

@@ -27,6 +27,7 @@ type call struct {
 	body   []byte
 	plain  func() ([]byte, error) // the body as it is, if body is compressed; nil: it is not
 	loan   *loan                  // of body, until the call ends; may be nil
+	memory *[]byte                // see body.memory
 	place  place
 	// direct: a 421 is preferred to forwarding.
 	direct bool

@@ -38,6 +38,9 @@ const (
 // idleConns a server are kept: a request at a time from as many goroutines.
 const idleConns = 64
 
+// writeBuffer lets a combined request leave in one system call.
+const writeBuffer = 2 * gatherBytes
+
 // Config of a Client. The zero value of a field means its default.
 type Config struct {
 	// URL of a server, like http://127.0.0.1:8420; several with commas between. Any will do:
@@ -157,7 +160,7 @@ func New(cfg Config) (*Client, error) {
 func (c Config) withDefaults() Config {
 	if c.HTTP == nil {
 		t := http.DefaultTransport.(*http.Transport).Clone()
-		t.MaxIdleConnsPerHost = idleConns
+		t.MaxIdleConnsPerHost, t.WriteBufferSize = idleConns, writeBuffer
 		c.HTTP = &http.Client{Transport: t}
 	}
 	if c.Patience == 0 {

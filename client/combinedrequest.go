@@ -147,7 +147,7 @@ func (r *combinedRequest) attempting(appends []*pendingAppend) []*pendingAppend 
 
 func (a *combinedAppend) gatherRows() {
 	if len(a.calls) == 1 {
-		a.rows = a.calls[0].rows
+		a.rows, a.plannedSize = a.calls[0].rows, a.calls[0].size
 		return
 	}
 	a.rows = make([]segment.Row, 0, len(a.calls))

@@ -26,9 +26,10 @@ type combiner struct {
 	spare   sync.Pool      // *queuedCall
 	running sync.WaitGroup // the goroutines of requests
 
-	mu    sync.Mutex
-	lanes map[laneKey]*lane
-	quick map[shardLevel]string // the servers of shards that share requests
+	mu     sync.Mutex
+	lanes  map[laneKey]*lane
+	recent *lane                 // one of lanes, or nil
+	quick  map[shardLevel]string // the servers of shards that share requests
 }
 
 func newCombiner(c *Client, limits BatcherConfig) *combiner {

@@ -27,7 +27,7 @@ type pendingAppend struct {
 	// The fields below belong to a MultiAppender.
 	shard         segment.Shard // as expected
 	memory        int           // what keeping the append takes
-	plannedSize   bodySize      // set by nextRequest, because measuring reads every payload
+	plannedSize   bodySize      // set where it is known, because measuring reads every payload
 	firstOfStream bool
 	oneTime       bool   // see chooseProducers
 	producer      string // and sequence, of the last attempt
@@ -105,6 +105,7 @@ func (d delivery) resume(ctx context.Context, j *journey, appends []*pendingAppe
 			markUncertain(appends)
 			return d.fail(ctx, appends, err)
 		}
+		d.client.reuseBody(j.q)
 		shards := d.endDecided(appends)
 		if len(shards) != 1 {
 			return d.resumeEach(ctx, a.server, shards)

@@ -85,12 +85,14 @@ func (b *combiner) laneOf(r routing, call *queuedCall) *lane {
 	if server := b.quick[key.shardLevel()]; server != "" && key.maySpanShards() {
 		key.server, key.shard = server, 0
 	}
-	l := b.lanes[key]
-	if l == nil {
-		l = &lane{key: key}
-		b.lanes[key] = l
+	if b.recent != nil && b.recent.key == key {
+		return b.recent
 	}
-	return l
+	if b.recent = b.lanes[key]; b.recent == nil {
+		b.recent = &lane{key: key}
+		b.lanes[key] = b.recent
+	}
+	return b.recent
 }
 
 // lane has the calls that wait for the end of its newest request. It exists while it has calls or
@@ -189,6 +191,7 @@ func (b *combiner) dispatch(l *lane) {
 	}
 	if l.inFlight == 0 && b.lanes[l.key] == l {
 		delete(b.lanes, l.key)
+		b.recent = nil
 	}
 }
 

@@ -52,3 +52,12 @@ func (r *loanReader) Read(p []byte) (int, error) {
 	}
 	return r.rest.Read(p)
 }
+
+// reuseBody takes back the memory of a body that was sent once, and has a result for each of its
+// appends. So net/http has read all of it. Any other transport may still have a use for it.
+func (c *Client) reuseBody(q *call) {
+	if _, standard := c.http.Transport.(*http.Transport); standard && q.memory != nil {
+		c.body.room.Put(q.memory)
+		q.memory = nil
+	}
+}

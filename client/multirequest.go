@@ -1,7 +1,6 @@
 package client
 
 import (
-	"fmt"
 	"net/url"
 	"slices"
 	"strconv"
@@ -30,6 +29,7 @@ func (c *Client) encodeAppends(q *call, appends []*pendingAppend) error {
 	}
 	q.query = url.Values{}
 	q.setRows(b, appends[0].to.options.Ack)
+	q.header.Set("Accept", acceptResults)
 	if appends[0].later {
 		q.query.Set("confirm", "later")
 	}
@@ -52,44 +52,21 @@ func (p *pendingAppend) appendHeader(dst []byte) []byte {
 
 // recordResults gives each append its result or refusal, and learns the shards and their owners.
 func (c *Client) recordResults(a *answer, appends []*pendingAppend) error {
-	resp, err := a.multiResponse(appends)
+	shards, err := a.readResults(appends)
 	if err != nil {
-		return err
-	}
-	if err := resp.check(a, appends); err != nil {
 		return err
 	}
 	var epoch segment.Epoch
 	served := shardSet{}
-	for i, p := range appends {
-		res := &resp.Results[i]
-		if p.refusal = res.Error; res.Error != nil {
-			res.Error.Server, res.Error.RetryAfter = a.server, retryAfter(a.header.Get("Retry-After"))
-			p.uncertain = p.uncertain || res.Error.mayFollowWrite()
-			continue
+	for _, p := range appends {
+		if p.refusal == nil {
+			epoch, served[segment.ShardOf(p.to.stream, shards)] = max(epoch, p.result.Epoch), struct{}{}
 		}
-		res.Repeated = res.Repeated && p.to.options.ReportRepeat && !p.uncertain
-		p.result, p.unconfirmed = res.Appended, res.Pending
-		epoch, served[segment.ShardOf(p.to.stream, resp.Shards)] = max(epoch, res.Epoch), struct{}{}
 	}
-	c.producers.learnShards(epoch, resp.Shards)
+	c.producers.learnShards(epoch, shards)
 	for shard := range served {
-		c.remember(shardPlace(shard, resp.Shards), a.server)
+		c.remember(shardPlace(shard, shards), a.server)
 		c.tookRows(a.taker(), shard)
-	}
-	return nil
-}
-
-// check refuses a response that does not account for every append, such as a proxy's page.
-func (resp *multiResponse) check(a *answer, appends []*pendingAppend) error {
-	if len(resp.Results) != len(appends) || resp.Shards == 0 {
-		return fmt.Errorf("%w: %s did not return a result for each stream: %.200q", ErrAnswer, a.server, a.body)
-	}
-	for i, p := range appends {
-		res := &resp.Results[i]
-		if res.Error == nil && (res.Stream != p.to.stream || !res.places(len(p.rows))) {
-			return fmt.Errorf("%w: %s returned no position for stream %q", ErrAnswer, a.server, p.to.stream)
-		}
 	}
 	return nil
 }

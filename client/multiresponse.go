@@ -1,11 +1,14 @@
 package client
 
 import (
-	"bytes"
-	"math"
+	"encoding/base64"
+	"fmt"
 
 	"github.com/strandline/strandline/segment"
 )
+
+// acceptResults prefers the compact form, which a server uses if all appends have succeeded.
+const acceptResults = segment.PositionsType + ", application/json"
 
 // multiResponse has one result for each append of the request, in order.
 type multiResponse struct {
@@ -19,79 +22,68 @@ type multiResult struct {
 	Error   *Problem `json:"error"`
 }
 
-func (a *answer) multiResponse(appends []*pendingAppend) (multiResponse, error) {
-	if resp, ok := scanSuccesses(a.body, appends); ok {
-		return resp, nil
+// readResults gives each append its result or refusal. It changes none of them if the response does
+// not account for all, such as a proxy's page.
+func (a *answer) readResults(appends []*pendingAppend) (shards uint32, _ error) {
+	if a.header.Get("Content-Type") == segment.PositionsType {
+		return a.readPositions(appends)
 	}
 	var resp multiResponse
-	err := a.into(&resp)
-	return resp, err
-}
-
-// scanSuccesses reads a response in the exact form that a server writes when every append is new
-// and its name is plain ASCII. That takes a fraction of the time of encoding/json.
-func scanSuccesses(body []byte, appends []*pendingAppend) (multiResponse, bool) {
-	s := formScanner{rest: body}
-	resp := multiResponse{Shards: uint32(s.number(`{"shards":`, math.MaxUint32)), Results: make([]multiResult, len(appends))}
-	start := `,"results":[{"stream":"`
-	for i := range resp.Results {
-		resp.Results[i].Appended = Appended{
-			Stream:     s.text(start, appends[i].to.stream),
-			Epoch:      segment.Epoch(s.number(`,"epoch":`, math.MaxInt32)),
-			Shard:      segment.Shard(s.number(`,"shard":`, math.MaxInt32)),
-			Term:       segment.Term(s.number(`,"term":`, math.MaxInt32)),
-			First:      segment.Seq(s.number(`,"first":`, math.MaxInt64)),
-			Last:       segment.Seq(s.number(`,"last":`, math.MaxInt64)),
-			Rows:       int(s.number(`,"rows":`, math.MaxInt32)),
-			FirstToken: s.text(`,"first_token":"`, ""),
-		}
-		resp.Results[i].LastToken = s.text(`,"last_token":"`, resp.Results[i].FirstToken)
-		s.rest, resp.Results[i].Pending = bytes.CutPrefix(s.rest, []byte(`,"pending":true`))
-		start = `},{"stream":"`
+	if err := a.into(&resp); err != nil {
+		return 0, err
 	}
-	return resp, len(appends) > 0 && string(s.rest) == "}]}\n"
-}
-
-// formScanner reads JSON of a known form. After any difference from that form, rest is empty.
-type formScanner struct{ rest []byte }
-
-// after takes the input that follows prefix. The caller puts back what it does not use.
-func (s *formScanner) after(prefix string) []byte {
-	rest, found := bytes.CutPrefix(s.rest, []byte(prefix))
-	s.rest = nil
-	if !found {
-		return nil
+	if len(resp.Results) != len(appends) || resp.Shards == 0 {
+		return 0, a.lacksResults()
 	}
-	return rest
-}
-
-func (s *formScanner) number(prefix string, most uint64) (n uint64) {
-	const maxDigits = 19 // cannot overflow
-	b, digits := s.after(prefix), 0
-	for ; digits < min(len(b), maxDigits) && b[digits]-'0' <= 9; digits++ {
-		n = 10*n + uint64(b[digits]-'0')
-	}
-	leadingZero := digits > 1 && b[0] == '0'
-	if digits > 0 && !leadingZero && n <= most {
-		s.rest = b[digits:]
-	}
-	return n
-}
-
-// text reads a string whose opening quote ends prefix. It does not allocate one that equals likely.
-func (s *formScanner) text(prefix, likely string) string {
-	b := s.after(prefix)
-	for i, c := range b {
-		if c == '"' {
-			s.rest = b[i+1:]
-			if string(b[:i]) == likely {
-				return likely
-			}
-			return string(b[:i])
-		}
-		if c < ' ' || c > '~' || c == '\\' {
-			break
+	for i, p := range appends {
+		if res := &resp.Results[i]; res.Error == nil && (res.Stream != p.to.stream || !res.places(len(p.rows))) {
+			return 0, a.lacksPosition(p)
 		}
 	}
-	return ""
+	for i, p := range appends {
+		res := &resp.Results[i]
+		if res.Error == nil {
+			p.succeed(res.Appended, res.Pending)
+			continue
+		}
+		res.Error.Server, res.Error.RetryAfter = a.server, retryAfter(a.header.Get("Retry-After"))
+		p.refusal, p.uncertain = res.Error, p.uncertain || res.Error.mayFollowWrite()
+	}
+	return resp.Shards, nil
+}
+
+func (a *answer) readPositions(appends []*pendingAppend) (shards uint32, _ error) {
+	body, err := base64.StdEncoding.AppendDecode(nil, a.body)
+	if err != nil {
+		return 0, a.lacksResults()
+	}
+	positions := make([]segment.Position, len(appends))
+	shards, ok := segment.DecodePositions(body, positions)
+	if !ok {
+		return 0, a.lacksResults()
+	}
+	for i, p := range appends {
+		if positions[i].Rows != len(p.rows) {
+			return 0, a.lacksPosition(p)
+		}
+	}
+	for i, p := range appends {
+		at := &positions[i]
+		got := Appended{Stream: p.to.stream, Epoch: at.Chain.Epoch, Shard: at.Chain.Shard, Term: at.Term, Repeated: at.Repeated}
+		p.succeed(got.part(at.First, at.Rows), at.Pending)
+	}
+	return shards, nil
+}
+
+func (p *pendingAppend) succeed(got Appended, unconfirmed bool) {
+	got.Repeated = got.Repeated && p.to.options.ReportRepeat && !p.uncertain
+	p.result, p.unconfirmed, p.refusal = got, unconfirmed, nil
+}
+
+func (a *answer) lacksResults() error {
+	return fmt.Errorf("%w: %s did not return a result for each stream: %.200q", ErrAnswer, a.server, a.body)
+}
+
+func (a *answer) lacksPosition(p *pendingAppend) error {
+	return fmt.Errorf("%w: %s returned no position for stream %q", ErrAnswer, a.server, p.to.stream)
 }

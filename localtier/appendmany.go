@@ -46,6 +46,8 @@ func (w *Writer) groupAppends(appends []StreamAppend) (groups []*appendGroup) {
 		namespace, request string
 	}
 	byKey := map[key]*appendGroup{}
+	var g *appendGroup
+	var previous key
 	for i := range appends {
 		a := &appends[i]
 		ack, err := w.checkOptions(&a.Options)
@@ -60,9 +62,14 @@ func (w *Writer) groupAppends(appends []StreamAppend) (groups []*appendGroup) {
 		if k.request != "" {
 			k.namespace, _ = namespace.Split(a.Options.Producer.ID)
 		}
-		g := byKey[k]
+		if g == nil || k != previous {
+			g, previous = byKey[k], k
+		}
 		if g == nil {
 			g = &appendGroup{w: w, ack: ack}
+			if len(groups) == 0 { // usually the only one
+				g.appends = make([]*StreamAppend, 0, len(appends))
+			}
 			byKey[k], groups = g, append(groups, g)
 		}
 		g.appends = append(g.appends, a)

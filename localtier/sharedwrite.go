@@ -55,8 +55,20 @@ func (w *sharedWrite) release() {
 
 // add reports whether the append can share the write.
 func (w *sharedWrite) add(ctx context.Context, a *StreamAppend) bool {
-	m := writeMember{request: request{AppendOptions: a.Options, stream: a.Stream, rows: a.Rows}, of: a}
+	n := len(w.members)
+	w.members = append(w.members, writeMember{})
+	m := &w.members[n]
+	m.AppendOptions, m.stream, m.rows, m.of = a.Options, a.Stream, a.Rows, a
 	m.Ack = w.ack
+	if !w.prepare(ctx, m) {
+		w.members = slices.Delete(w.members, n, n+1)
+		return false
+	}
+	w.bytes, w.rows = w.bytes+m.size, w.rows+len(m.rows)
+	return true
+}
+
+func (w *sharedWrite) prepare(ctx context.Context, m *writeMember) bool {
 	var one [1][]segment.Row
 	frames, size, err := cutFrames(one[:0], m.stream, m.rows)
 	if m.Producer.ID != "" {
@@ -71,7 +83,6 @@ func (w *sharedWrite) add(ctx context.Context, a *StreamAppend) bool {
 	m.size = size
 	m.stamp(w.now)
 	m.sumRows()
-	w.members, w.bytes, w.rows = append(w.members, m), w.bytes+size, w.rows+len(m.rows)
 	return true
 }
 
@@ -178,7 +189,10 @@ func (w *sharedWrite) acknowledge(ctx context.Context) (failure error) {
 	}
 	for rest := w.members; len(rest) > 0; {
 		last := &rest[len(rest)-1]
-		from := slices.IndexFunc(rest, func(m writeMember) bool { return m.ticket.Done() == last.ticket.Done() })
+		from := 0
+		for rest[from].ticket.Done() != last.ticket.Done() {
+			from++
+		}
 		err := w.await(ctx, rest[from:])
 		if err == nil {
 			outcome = nil

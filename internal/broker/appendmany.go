@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -115,6 +116,8 @@ func (s *Session) appendManyHere(ctx context.Context, appends []Append, indexes 
 	running.Wait()
 }
 
+var streamAppends = sync.Pool{New: func() any { return new([]localtier.StreamAppend) }}
+
 func (s *Session) appendToShard(ctx context.Context, appends []Append, indexes []int, results []AppendResult) {
 	done, err := s.awaitTurnOf(ctx, &appends[indexes[0]], appends, indexes[1:])
 	if err != nil {
@@ -124,7 +127,13 @@ func (s *Session) appendToShard(ctx context.Context, appends []Append, indexes [
 		}
 		return
 	}
-	local := make([]localtier.StreamAppend, len(indexes))
+	memory := streamAppends.Get().(*[]localtier.StreamAppend)
+	local := slices.Grow(*memory, len(indexes))[:len(indexes)]
+	defer func() {
+		clear(local)
+		*memory = local[:0]
+		streamAppends.Put(memory)
+	}()
 	for n, i := range indexes {
 		a := &appends[i]
 		local[n] = localtier.StreamAppend{Stream: a.Stream, Rows: a.Rows, Options: a.options()}

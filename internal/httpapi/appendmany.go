@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/strandline/strandline/internal/base/printable"
@@ -26,7 +29,36 @@ type parsedAppends struct {
 	appends    []broker.Append
 	assumedUTC bool // a row's time had no zone
 	report     eventReport
-	spareRows  []segment.Row // lets appends of one row each share an allocation
+	spareRows  []segment.Row  // lets appends of one row each share an allocation
+	memory     *appendsMemory // may be nil
+}
+
+// appendsMemory is what parsing needs for each append. Requests reuse it.
+type appendsMemory struct {
+	appends            []broker.Append
+	rows               []segment.Row
+	streams, producers map[string]bool
+}
+
+var appendsMemories = sync.Pool{New: func() any { return &appendsMemory{streams: map[string]bool{}, producers: map[string]bool{}} }}
+
+func newAppendsMemory(appends int) *appendsMemory {
+	m := appendsMemories.Get().(*appendsMemory)
+	m.appends, m.rows = slices.Grow(m.appends, appends)[:appends], slices.Grow(m.rows, appends)[:appends]
+	return m
+}
+
+// release must follow the last use of the appends.
+func (m *appendsMemory) release() {
+	if m == nil {
+		return
+	}
+	clear(m.appends)
+	clear(m.rows)
+	clear(m.streams)
+	clear(m.producers)
+	m.appends, m.rows = m.appends[:0], m.rows[:0]
+	appendsMemories.Put(m)
 }
 
 // appendResult holds either the rows' position or an error.
@@ -50,9 +82,13 @@ func (s *server) appendMany(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, err)
 		return
 	}
+	defer parsed.memory.release()
 	problems := s.problemsOf(w, r, results)
 	status := http.StatusMultiStatus
 	switch {
+	case problems == nil && acceptsPositions(r.Header) && !q.Has("key_field"):
+		sendDocument(w, http.StatusOK, segment.PositionsType, encodePositions(session.Shards(), parsed.appends, results))
+		return
 	case problems == nil:
 		status = http.StatusOK
 	case q.Has("key_field"):
@@ -132,6 +168,26 @@ func encodeResults(shards uint32, appends []broker.Append, results []broker.Appe
 	return append(b, "]}\n"...), nil
 }
 
+// acceptsPositions requires the type by name, so that a client that accepts anything gets JSON.
+func acceptsPositions(h http.Header) bool {
+	first, _, _ := strings.Cut(headerValue(h, "Accept"), ",")
+	return first == segment.PositionsType
+}
+
+// encodePositions is encodeResults in a tenth of the bytes, for appends that have all succeeded.
+func encodePositions(shards uint32, appends []broker.Append, results []broker.AppendResult) []byte {
+	const usualBytes = 10
+	b := segment.BeginPositions(make([]byte, 0, usualBytes*(len(results)+1)), shards)
+	for i := range results {
+		res := &results[i]
+		b = segment.AppendPosition(b, &segment.Position{
+			Chain: segment.Chain{Epoch: res.Epoch, Shard: res.Shard}, Term: res.Term, First: res.First, Rows: len(appends[i].Rows),
+			Repeated: res.Repeated, Pending: res.Pending && !res.Repeated,
+		})
+	}
+	return base64.StdEncoding.AppendEncode(nil, b)
+}
+
 // runAppends releases the body, so the payloads of the returned appends must not be read.
 func (s *server) runAppends(w http.ResponseWriter, r *http.Request, q url.Values, session *broker.Session) (parsedAppends, []broker.AppendResult, error) {
 	common, err := appendOptionsOf(r, q)
@@ -191,8 +247,8 @@ func parserOf(r *http.Request, q url.Values, session *broker.Session, keyed bool
 // parseAppends splits a body into appends. Their rows refer to the body, and may change it.
 // expected is the number of appends to allocate for.
 func parseAppends(body []byte, expected int, ndjson, keyed bool) (parsedAppends, error) {
-	p := parsedAppends{appends: make([]broker.Append, 0, expected), spareRows: make([]segment.Row, expected)}
-	streams, producers := make(map[string]bool, expected), make(map[string]bool, expected)
+	m := newAppendsMemory(expected)
+	p, streams, producers := parsedAppends{appends: m.appends[:0:expected], spareRows: m.rows, memory: m}, m.streams, m.producers
 	for line := 1; len(body) > 0; {
 		if len(p.appends) == maxAppends {
 			return parsedAppends{}, errTooManyStreams

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -170,4 +171,34 @@ func FuzzParseAppends(f *testing.F) {
 			t.Errorf("not a client error: %v", err)
 		}
 	})
+}
+
+func TestAppendManyIsCompactOnlyOnRequestAndSuccess(t *testing.T) {
+	s := newSite(t, 2)
+	post := func(accept, secondRow string) *httptest.ResponseRecorder {
+		body := `{"stream":"a","rows":2,"producer":"p","sequence":1}` + "\nx\ny\n" + `{"stream":"b","rows":1,"producer":"q","sequence":1}` + "\n" + secondRow
+		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/v1/rows", strings.NewReader(body))
+		r.Header.Set("Accept", accept)
+		s.serveWriter(w, r)
+		return w
+	}
+	const compact = segment.PositionsType + ", " + jsonType
+	var original struct{ Results []Appended }
+	s.must(json.Unmarshal(post("*/*", "z").Body.Bytes(), &original))
+
+	body, err := base64.StdEncoding.DecodeString(post(compact, "z").Body.String())
+	s.must(err)
+	got := make([]segment.Position, 2)
+	if shards, ok := segment.DecodePositions(body, got); !ok || shards != 2 {
+		t.Fatalf("the retry got %q", body)
+	}
+	for i, a := range original.Results {
+		want := segment.Position{Chain: segment.Chain{Epoch: a.Epoch, Shard: a.Shard}, Term: a.Term, First: a.First, Rows: a.Rows, Repeated: true}
+		if got[i] != want {
+			t.Errorf("got %+v, want %+v", got[i], want)
+		}
+	}
+	if w := post(compact, "other"); w.Code != http.StatusMultiStatus || w.Header().Get("Content-Type") != jsonType {
+		t.Errorf("a partial failure got %d: %s", w.Code, w.Body)
+	}
 }

@@ -1606,6 +1606,10 @@ components:
         X-Request-Id: {$ref: "#/components/headers/requestId"}
         Strandline-Assumed-Zone: {$ref: "#/components/headers/assumedZone"}
       content:
+        application/vnd.strandline.positions:
+          schema:
+            type: string
+            description: "Only if Accept begins with this type, all appends succeeded and there is no key_field. Base64 of unsigned LEB128 numbers: the number of shards, then each append's epoch, shard, term, first seq, rows and flags (1 repeated, 2 pending)."
         application/json:
           schema:
             type: object

@@ -241,8 +241,10 @@ func reply(w http.ResponseWriter, code int, v any) {
 	sendJSON(w, code, append(body, '\n'))
 }
 
-func sendJSON(w http.ResponseWriter, code int, body []byte) {
-	h, values := w.Header(), []string{jsonType, strconv.Itoa(len(body))}
+func sendJSON(w http.ResponseWriter, code int, body []byte) { sendDocument(w, code, jsonType, body) }
+
+func sendDocument(w http.ResponseWriter, code int, contentType string, body []byte) {
+	h, values := w.Header(), []string{contentType, strconv.Itoa(len(body))}
 	h["Content-Type"], h["Content-Length"] = values[:1:1], values[1:]
 	w.WriteHeader(code)
 	_, _ = w.Write(body) // a client that went away is not our fault
