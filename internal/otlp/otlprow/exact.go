@@ -50,12 +50,12 @@ func (r *Record) DecodeExact(dst, record []byte) (_ []byte, ok bool) {
 
 // appendCommonPair handles a short attribute whose value is an integer or a string, if nothing needs an escape.
 func appendCommonPair(dst, pair []byte) (_ []byte, ok bool) {
-	key, rest, ok := cutShort(pair, pairKey)
-	if !ok || !isPlainASCII(key) {
+	value, rest, ok := cutShort(pair, pairValue) // the receiver's encoder writes the last field first
+	if !ok || len(value) < 2 {
 		return dst, false
 	}
-	value, rest, ok := cutShort(rest, pairValue)
-	if !ok || len(rest) > 0 || len(value) < 2 {
+	key, rest, ok := cutShort(rest, pairKey)
+	if !ok || len(rest) > 0 || !isPlainASCII(key) {
 		return dst, false
 	}
 	dst = append(append(append(dst, '"'), key...), '"', ':')

@@ -8,6 +8,21 @@ import (
 	"go.opentelemetry.io/collector/pdata/plog"
 )
 
+func TestStoredAttributesTakeTheFastPath(t *testing.T) {
+	_, record, _ := Split(nil, encode(t, typical))
+	var got []byte
+	for f := (fields{message: record}); f.find(recordAttributes); {
+		extended, common := appendCommonPair(got, f.bytes)
+		if !common {
+			t.Fatalf("%q is not a common pair", f.bytes)
+		}
+		got = extended
+	}
+	if want := `"order":17"reason":"card declined"`; string(got) != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func FuzzSplitAgreesWithParse(f *testing.F) {
 	one := encode(f, typical)
 	if _, _, ok := Split(nil, one); !ok {
@@ -17,7 +32,7 @@ func FuzzSplitAgreesWithParse(f *testing.F) {
 		f.Add(seed)
 	}
 	for _, value := range []string{"plain text value", "a\"", "12345678\\", "1234567\n9", "12345678é", "12345678\xff", ""} {
-		f.Add(encode(f, func(r plog.LogRecord) { r.Attributes().PutStr(value, value); r.Attributes().PutInt("n", -1) }))
+		f.Add(encode(f, func(r plog.LogRecord) { r.Attributes().PutStr("k", value); r.Attributes().PutInt(value, -1) }))
 	}
 	f.Fuzz(func(t *testing.T, payload []byte) {
 		origin, message, ok := Split(nil, payload)

@@ -22,7 +22,7 @@ const (
 // exportStreams compares exports of some streams with cat, before and after compaction.
 func exportStreams(streams int) func(context.Context, *deployment) error {
 	return func(ctx context.Context, d *deployment) error {
-		e := exportBench{deployment: d, streams: streams, rows: d.scaled(exportedMB) * rowsPerMB}
+		e := exportBench{deployment: d, prefix: "s", streams: streams, rows: d.scaled(exportedMB) * rowsPerMB}
 		if err := e.fill(ctx); err != nil {
 			return err
 		}
@@ -46,6 +46,7 @@ func exportStreams(streams int) func(context.Context, *deployment) error {
 
 type exportBench struct {
 	*deployment
+	prefix        string
 	streams, rows int
 }
 
@@ -108,7 +109,7 @@ func (e exportBench) export(ctx context.Context, parts int, flags ...string) (_ 
 	c, err := e.measure(nil, func() error {
 		var running sync.WaitGroup
 		for i := range parts {
-			args := []string{"export", "--json", "--prefix", "s", "--to", to, "--part", fmt.Sprintf("%d/%d", i+1, parts)}
+			args := []string{"export", "--json", "--prefix", e.prefix, "--to", to, "--part", fmt.Sprintf("%d/%d", i+1, parts)}
 			cmd := e.command(ctx, append(args, flags...)...)
 			cmd.Stdout = &outputs[i]
 			running.Go(func() { usage[i], errs[i] = runWatched(cmd) })

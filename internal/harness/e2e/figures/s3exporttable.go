@@ -42,9 +42,10 @@ func exportTables(ctx context.Context, d *deployment) error {
 }
 
 func (e exportBench) compareTable(ctx context.Context, name, prefix string, flags ...string) error {
+	e.prefix = prefix
 	export := func(flags ...string) func() (*cost, error) {
 		return func() (*cost, error) {
-			c, _, err := e.export(ctx, 1, append([]string{"--prefix", prefix}, flags...)...)
+			c, _, err := e.export(ctx, 1, flags...)
 			return c, err
 		}
 	}
@@ -52,7 +53,7 @@ func (e exportBench) compareTable(ctx context.Context, name, prefix string, flag
 	if err != nil {
 		return err
 	}
-	e.row("export with "+name+", compared with a plain export", pair.ratio(), "x", atLeast(0.5), pair.ours)
+	e.row(name+", compared with a plain export", pair.ratio(), "x", atLeast(0.5), pair.ours)
 	e.row("  CPU, compared with a plain export", pair.ours.cpu/pair.baseline.cpu, "x", target{}, nil)
 	e.row("  memory", pair.ours.peakMiB(), "MiB", atMost(256), nil)
 	return nil
