@@ -35,7 +35,9 @@ type call struct {
 	repeat bool
 	// streams: the answer's body is read by the caller.
 	streams bool
-	told    bool // OnRetry was
+	// readOnly marks a POST that changes nothing.
+	readOnly bool
+	told     bool // OnRetry was
 }
 
 // answer is one attempt's.

@@ -324,7 +324,7 @@ func (j *journey) ended(ctx context.Context, last error) error {
 
 // named adds what was being done, and that it may have been.
 func (j *journey) named(err error) error {
-	return callError(j.q.op, j.lost != nil && j.q.method != http.MethodGet, err)
+	return callError(j.q.op, j.lost != nil && j.q.method != http.MethodGet && !j.q.readOnly, err)
 }
 
 // callError names the call that failed. uncertain means that it may have been carried out.

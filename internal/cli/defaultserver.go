@@ -22,8 +22,9 @@ import (
 
 // The commands that can use a server as well as a catalog. Those that delete rows never guess one.
 var (
-	readingCommands    = []string{"cat", "tail", "scan", "streams", "du", "consume", "cursors ls", "cursors reset", "cursors rm"}
-	diagnosticCommands = []string{"status", "events", "explain"}
+	readingCommands = []string{"cat", "tail", "scan", "streams", "du", "consume", "cursors ls", "cursors reset", "cursors rm"}
+	// These prefer a configured catalog to a server that is only a setting.
+	catalogFirstCommands = []string{"status", "events", "explain", "export"}
 )
 
 // serverDialTime limits the check of whether the configured server is running.
@@ -32,11 +33,11 @@ const serverDialTime = 2 * time.Second
 // chooseServer sets --server to append's if a reading command finds no deployment. For a command
 // without that flag, it notes a server that is set instead of a deployment.
 func (a *app) chooseServer(cmd *cobra.Command) error {
-	diagnostic := slices.Contains(diagnosticCommands, pathOf(cmd))
+	catalogFirst := slices.Contains(catalogFirstCommands, pathOf(cmd))
 	if slices.ContainsFunc([]string{"dir", "store", "catalog"}, func(flag string) bool {
 		return a.set.Source(pathOf(cmd), flag).Kind != settings.FromDefault
 	}) {
-		if diagnostic && !a.typed(cmd, "server") {
+		if catalogFirst && !a.typed(cmd, "server") {
 			return cmd.Flag("server").Value.Set("") // the catalog also answers while the servers are down
 		}
 		return nil
@@ -51,7 +52,7 @@ func (a *app) chooseServer(cmd *cobra.Command) error {
 	switch server, configured := cmd.Flag("server"), appendCmd.Flag("server").Value.String(); {
 	case server == nil && a.set.Source("append", "server").Kind != settings.FromDefault:
 		a.unusableServer = configured
-	case (diagnostic || slices.Contains(readingCommands, pathOf(cmd))) && server.Value.String() == "":
+	case (catalogFirst || slices.Contains(readingCommands, pathOf(cmd))) && server.Value.String() == "":
 		a.defaultServer = true
 		return server.Value.Set(configured)
 	}

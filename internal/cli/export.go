@@ -27,6 +27,7 @@ type exportFlags struct {
 	caller          callerFlags
 	options         export.Options
 	to, part, until string
+	server          string
 	columns         []string
 }
 
@@ -41,6 +42,7 @@ func (a *rowCommands) exportCommand() *cobra.Command {
 			"Aborted and undecided records are left out.\n\n" +
 			"--decode and --column add columns from the payload. A row that does not decode or fit keeps its payload, and the column error says why. " +
 			"With --decode otlp, the path of a --column starts with attributes, resource, scope_attributes or body.\n\n" +
+			"With --server, it needs only a token with the read scope, and exports the selected streams that the token may read.\n\n" +
 			"Only uploaded rows are exported, so the command first waits for the writers to upload the rest. " +
 			"Deletes and purges do not reach exported files. After a purge, the next run names the files that hold the purged rows.\n\n" + withoutCatalogHelp,
 		Args: cobra.NoArgs,
@@ -50,6 +52,7 @@ func (a *rowCommands) exportCommand() *cobra.Command {
 	f.backend.register(flags)
 	f.backend.source.register(flags)
 	f.caller.register(flags)
+	flags.StringVar(&f.server, "server", "", askServer)
 	flags.StringVar(&o.Prefix, "prefix", "", "export the streams whose name starts with this text; '' selects all")
 	flags.StringVar(&o.Topic, "topic", "", "export this Kafka topic, instead of --prefix")
 	flags.StringVar(&f.to, "to", "", "the destination: a directory, or an s3://, minio://, azblob:// or gs:// URL")
@@ -109,34 +112,24 @@ func (a *rowCommands) runExport(cmd *cobra.Command, f *exportFlags) (err error) 
 	}
 	ctx := cmd.Context()
 	defer a.limitMemory(exportHeap)()
-	t, err := a.openExportSource(ctx, f)
+	from, err := a.openExportOrigin(ctx, f)
 	if err != nil {
 		return err
 	}
-	defer func() { err = closing(err, t) }()
-	to, err := export.Open(ctx, f.to, t.Node)
+	defer func() { err = from.close(err) }()
+	to, err := export.Open(ctx, f.to, from.stores)
 	if _, invalid := errors.AsType[*node.UsageError](err); invalid {
 		return usage("%s", strings.ReplaceAll(err.Error(), "--store", "--to"))
 	}
 	if err != nil {
 		return fmt.Errorf("open --to: %w", err)
 	}
-	from, err := exportsource.New(t.Node)
-	if err != nil {
-		return err
-	}
-	var unpublished []segment.Shard
-	if !t.Indexed {
-		unpublished, err = from.AwaitUploads(ctx, func(owner string) bool { return a.flushWriter(ctx, t, &f.caller, owner) })
-		if err != nil {
-			return err
-		}
-	}
+	defer func() { err = errors.Join(err, to.Close()) }()
 	o := f.options
-	o.Deployment, o.Progress = t.Deployment, a.exportProgress()
+	o.Deployment, o.LimitedTo, o.Progress = from.Deployment, from.LimitedTo, a.exportProgress()
 	o.Warn = func(message string) { fmt.Fprintf(a.err, "strandline: warning: %s\n", printable.Text(message)) }
-	result, err := export.Run(ctx, from, to, o)
-	report := exportReport{Report: result, Undecided: append([]string{}, result.Source.Undecided...), Unpublished: unpublished}
+	result, err := export.Run(ctx, from.source, to, o)
+	report := exportReport{Report: result, Undecided: append([]string{}, result.Source.Undecided...), Unpublished: from.Unpublished}
 	hasFindings := errors.Is(err, export.ErrRowsLost) || errors.Is(err, export.ErrStale)
 	if a.json && hasFindings {
 		err = errors.Join(err, a.printJSON(report))

@@ -114,3 +114,31 @@ func TestExportUsage(t *testing.T) {
 		cli(t, "", strings.Fields("export "+args)...).want(t, exitUsage, flag)
 	}
 }
+
+func TestExportThroughAServer(t *testing.T) {
+	k := newKeyring(t, "root append,read,admin", "team read --streams logs/team/")
+	dir, own, all := t.TempDir(), t.TempDir(), t.TempDir()
+	up := startUp(t, dir, "--shards", "2", "--token-file", k.file)
+	add := func(stream, rows string) {
+		cli(t, rows, "append", stream, "--ack", "shared", "--server", up.url, "--token-from", k.from("root")).want(t, exitOK)
+	}
+	export := func(token, to string, args ...string) result {
+		return cli(t, "", with([]string{"export", "--prefix", "logs/", "--to", to, "--partition-by", "day", "--token-from", k.from(token)}, args...)...)
+	}
+	add("logs/team/a", "1\n2")
+	add("logs/other/a", "x")
+	export("team", own, "--server", up.url).want(t, exitOK, "2 rows")
+	export("root", own, "--server", up.url).want(t, exitFailed, "logs/team/")
+	export("root", all, "--dir", dir).want(t, exitOK, "3 rows")
+
+	// The setting applies only if no deployment is configured.
+	t.Chdir(t.TempDir())
+	t.Setenv("STRANDLINE_SERVER", up.url)
+	add("logs/team/a", "3")
+	export("team", own).want(t, exitOK, "1 row ")
+	export("root", all).want(t, exitOK, "1 row ")
+	wantExported(t, own+"/day=*", "1 2 3")
+	up.end(t)
+	export("root", all, "--dir", dir).want(t, exitOK, "No new rows")
+	export("team", own).want(t, exitUnavailable)
+}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/console"
+	"github.com/strandline/strandline/internal/export/exportsource"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/kafka/schemas"
 	"github.com/strandline/strandline/internal/otlp"
@@ -185,6 +186,7 @@ func (l *listenFlags) surround(log *slog.Logger, otherAddresses ...string) (*sur
 func (s *surroundings) handler(d httpapi.Deps) http.Handler {
 	d.Guard, d.Wrap, d.Metrics, d.Logs, d.LogsForm = s.guard, s.wrap, s.metrics, s.logs, otlp.InForm
 	d.Origins, d.ConvertOTLP = s.origins, otlpconvert.JSON
+	d.Export = exportsource.Serve
 	d.NewDecoder = func(onlyTopic string) httpapi.SchemaDecoder { return schemas.NewDecoder(s.schemas, onlyTopic) }
 	return s.access.withProfiles(httpapi.Handler(d))
 }

@@ -3,6 +3,7 @@ package export
 import (
 	"context"
 	"errors"
+	"os"
 	"slices"
 
 	"github.com/strandline/strandline/objstore"
@@ -23,6 +24,10 @@ func openBucket(driver objstore.Driver) (*bucket, error) {
 }
 
 func (b *bucket) Name() string { return b.store.Name() }
+
+func (b *bucket) Close() error { return b.store.Driver().Close() }
+
+func (b *bucket) spillDir() string { return os.TempDir() }
 
 // lock does nothing, because the store checks the condition of each write.
 func (b *bucket) lock(string) (func(), error) { return func() {}, nil }
@@ -56,7 +61,7 @@ func (b *bucket) size(ctx context.Context, name string) (int64, error) {
 }
 
 func (b *bucket) find(ctx context.Context, match func(string) bool) (string, error) {
-	for _, prefix := range []string{partPrefix, stateDir} {
+	for _, prefix := range []string{partPrefix, stateDir, folderPrefix} {
 		for info, err := range b.store.List(ctx, prefix, "") {
 			if err != nil || match(info.Key) {
 				return info.Key, err
@@ -87,11 +92,11 @@ func cannotComplete(err error) bool {
 
 // explainRefusal tells an unusable upload from one that a completion or an abort has removed.
 func (b *bucket) explainRefusal(ctx context.Context, name, id string, refusal error) error {
-	ids, err := b.stagedIDs(ctx, name)
+	ids, err := b.stagedIDs(ctx, []string{name})
 	if err != nil && !isNotOffered(err) {
 		return err
 	}
-	if slices.Contains(ids, id) {
+	if slices.Contains(ids[name], id) {
 		return &refusedError{kind: errPartsLost, response: refusal}
 	}
 	return &refusedError{kind: errAbsent, response: refusal}
@@ -102,15 +107,21 @@ func isNotOffered(err error) bool {
 	return errors.Is(err, objstore.ErrDenied) || errors.Is(err, objstore.ErrUnsupported)
 }
 
-func (b *bucket) stagedIDs(ctx context.Context, name string) (ids []string, _ error) {
-	prefix := name // MinIO lists uploads only by their full key
-	if b.store.Capabilities().DirectoryPrefix {
-		prefix = ""
+func (b *bucket) stagedIDs(ctx context.Context, names []string) (map[string][]string, error) {
+	prefixes := names // MinIO lists uploads only by their full key
+	if len(names) > 0 && b.store.Capabilities().DirectoryPrefix {
+		prefixes = []string{""}
 	}
-	uploads, err := b.store.ListUploads(ctx, prefix)
-	for _, u := range uploads {
-		if u.Key == name {
-			ids = append(ids, u.ID)
+	listings := make([][]objstore.Upload, len(prefixes))
+	err := inParallel(len(prefixes), func(i int) (err error) {
+		listings[i], err = b.store.ListUploads(ctx, prefixes[i])
+		return err
+	})
+	names = slices.Sorted(slices.Values(names))
+	ids := map[string][]string{}
+	for _, u := range slices.Concat(listings...) {
+		if _, wanted := slices.BinarySearch(names, u.Key); wanted {
+			ids[u.Key] = append(ids[u.Key], u.ID)
 		}
 	}
 	return ids, err

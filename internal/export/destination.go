@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -48,6 +50,7 @@ func responseOf(err error) string {
 type Destination interface {
 	// Name has no credentials.
 	Name() string
+	Close() error
 
 	// lock excludes other processes from a part, where write alone cannot. It fails with ErrBusy.
 	lock(part string) (unlock func(), err error)
@@ -60,15 +63,31 @@ type Destination interface {
 	// find returns the name of any data file or record that matches, or "".
 	find(ctx context.Context, match func(name string) bool) (string, error)
 
-	// stage starts a data file.
+	// spillDir is the local directory for temporary files.
+	spillDir() string
+	// stage starts a data file. It and the following methods are safe for concurrent use.
 	stage(ctx context.Context, name string) (stagingWriter, error)
 	// publish makes a staged file visible, and never replaces a data file.
 	// It fails with errAbsent or errPartsLost if the staged file is gone, and with errChanged if the name is taken.
 	publish(ctx context.Context, name string, file staged) error
-	// stagedIDs lists the attempts to write one data file.
-	stagedIDs(ctx context.Context, name string) ([]string, error)
+	// stagedIDs lists the attempts to write some data files, by name. It omits the names without any.
+	stagedIDs(ctx context.Context, names []string) (map[string][]string, error)
 	// discard deletes a staged file, if it exists.
 	discard(ctx context.Context, name, id string) error
+}
+
+// parallelCalls hides the latency of a destination from a commit of many files.
+const parallelCalls = 16
+
+// inParallel calls f with the numbers below n. After an error it starts no more calls, but it cancels
+// none, because MinIO can discard an upload whose completion is interrupted.
+func inParallel(n int, f func(i int) error) error {
+	group, running := errgroup.WithContext(context.Background())
+	group.SetLimit(parallelCalls)
+	for i := 0; i < n && running.Err() == nil; i++ {
+		group.Go(func() error { return f(i) })
+	}
+	return group.Wait()
 }
 
 // stagingWriter is a data file that is being written. It ends in a successful finish, or in abort.

@@ -1,6 +1,7 @@
 package export
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -47,8 +48,14 @@ func syncDir(dir string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// sync makes the data files' names durable first, and then the records that describe them.
-func (d *directory) sync() error {
+// sync makes the names of a folder's data files durable first, and then the records that describe them.
+// It includes the parents, because another process may have created the folder a moment ago.
+func (d *directory) sync(folder string) error {
+	for ; folder != "."; folder = filepath.Dir(folder) {
+		if err := syncDir(d.path(folder)); err != nil {
+			return err
+		}
+	}
 	if err := syncDir(d.root); err != nil {
 		return err
 	}
@@ -56,6 +63,11 @@ func (d *directory) sync() error {
 }
 
 func (d *directory) Name() string { return d.root }
+
+func (d *directory) Close() error { return nil }
+
+// spillDir avoids the system's temporary directory, which may be small or in memory.
+func (d *directory) spillDir() string { return d.path(stateDir) }
 
 func (d *directory) path(name string) string { return filepath.Join(d.root, name) }
 
@@ -74,7 +86,7 @@ func (d *directory) lock(part string) (func(), error) {
 	}
 	unlock := func() { _ = lock.Unlock() } // nothing was written
 	// A killed process may have left a rename that a power cut would undo.
-	if err := d.sync(); err != nil {
+	if err := d.sync("."); err != nil {
 		unlock()
 		return nil, fmt.Errorf("lock %s: %w", lock.Path(), err)
 	}
@@ -137,25 +149,33 @@ func (d *directory) size(_ context.Context, name string) (int64, error) {
 }
 
 func (d *directory) find(_ context.Context, match func(string) bool) (string, error) {
-	for _, dir := range []string{"", stateDir} {
-		entries, err := os.ReadDir(d.path(dir))
+	for dirs := []string{"", stateDir}; len(dirs) > 0; dirs = dirs[1:] {
+		entries, err := os.ReadDir(d.path(dirs[0]))
 		if err != nil {
 			return "", err
 		}
 		for _, e := range entries {
-			if match(dir + e.Name()) {
-				return dir + e.Name(), nil
+			name := dirs[0] + e.Name()
+			if e.IsDir() && anyFolder.MatchString(name+"/") {
+				dirs = append(dirs, name+"/")
+			} else if match(name) {
+				return name, nil
 			}
 		}
 	}
 	return "", nil
 }
 
-// stagedPrefix drops the extension, so that no pattern for data files matches a staged one.
-func stagedPrefix(name string) string { return strings.TrimSuffix(name, filepath.Ext(name)) + ".tmp-" }
+// stagedInfix precedes the ID in the name of a staged file.
+const stagedInfix = ".tmp-"
+
+// stagedStem drops the folder, and the extension so that no pattern for data files matches a staged one.
+func stagedStem(name string) string {
+	return strings.TrimSuffix(filepath.Base(name), filepath.Ext(name))
+}
 
 func (d *directory) stagedPath(name, id string) string {
-	return d.path(stateDir + stagedPrefix(name) + filepath.Base(id))
+	return d.path(stateDir + stagedStem(name) + stagedInfix + filepath.Base(id))
 }
 
 func (d *directory) stage(_ context.Context, name string) (stagingWriter, error) {
@@ -168,9 +188,10 @@ func (d *directory) stage(_ context.Context, name string) (stagingWriter, error)
 }
 
 func (d *directory) publish(ctx context.Context, name string, file staged) error {
+	folder := filepath.Dir(name)
 	_, err := d.size(ctx, name)
-	if err == nil {
-		return errChanged
+	if err == nil { // a killed process may not have synced its rename
+		return cmp.Or(d.sync(folder), errChanged)
 	}
 	if !errors.Is(err, errAbsent) {
 		return err
@@ -184,17 +205,26 @@ func (d *directory) publish(ctx context.Context, name string, file staged) error
 	if err != nil {
 		return err
 	}
+	if err := os.MkdirAll(d.path(folder), private.DirMode); err != nil {
+		return err
+	}
 	if err := os.Rename(from, d.path(name)); err != nil {
 		return err
 	}
-	return d.sync()
+	return d.sync(folder)
 }
 
-func (d *directory) stagedIDs(_ context.Context, name string) (ids []string, _ error) {
+func (d *directory) stagedIDs(_ context.Context, names []string) (map[string][]string, error) {
+	byStem := make(map[string]string, len(names))
+	for _, name := range names {
+		byStem[stagedStem(name)] = name
+	}
 	entries, err := os.ReadDir(d.path(stateDir))
+	ids := map[string][]string{}
 	for _, e := range entries {
-		if id, ok := strings.CutPrefix(e.Name(), stagedPrefix(name)); ok {
-			ids = append(ids, id)
+		stem, id, isStaged := strings.Cut(e.Name(), stagedInfix)
+		if name, wanted := byStem[stem]; isStaged && wanted {
+			ids[name] = append(ids[name], id)
 		}
 	}
 	return ids, err

@@ -11,5 +11,7 @@
 // commit, the next run finishes the remaining steps. Publishing consumes the staged file, so it
 // cannot happen twice, even if the data file is moved away.
 //
+// With partitioning, each step covers one file for every partition that got a row.
+//
 // The package never changes or deletes a data file. docs/internals/export.md describes the records.
 package export

@@ -19,8 +19,6 @@ const (
 	batchCount = 24
 	// tableBatchCount is lower, because the derived columns of a batch can take several times its bytes.
 	tableBatchCount = 8
-	// fixedBytes is counted for each row and header, so that empty ones also fill a batch or file.
-	fixedBytes = 40
 )
 
 // columns selects a file's schema.
@@ -71,23 +69,15 @@ func (b *batch) add(row *exportsource.Row) {
 	kept.Headers = b.headers[len(b.headers)-len(row.Headers):]
 }
 
-func rowBytes(row *exportsource.Row) int {
-	size := fixedBytes + len(row.Stream) + len(row.Payload) + len(row.Key)
-	for _, h := range row.Headers {
-		size += fixedBytes + len(h.Key) + len(h.Value)
-	}
-	return size
-}
-
 // fileWriter encodes one data file on a second goroutine. It ends in a successful finish, or in abort.
 type fileWriter struct {
-	out         stagingWriter
-	encoder     encoder // belongs to the goroutine while it runs
-	rows, bytes int64
-	streams     streamSet
-	table       Table
-	format      Format
-	tally       tally // belongs to the goroutine while it runs
+	out     stagingWriter
+	encoder encoder // belongs to the goroutine while it runs
+	rows    int64
+	streams streamSet
+	table   Table
+	format  Format
+	tally   tally // belongs to the goroutine while it runs
 
 	filling *batch
 	free    chan *batch
@@ -114,10 +104,9 @@ func newFileWriter(out stagingWriter, format Format, schema columns, table Table
 }
 
 func (w *fileWriter) add(row *exportsource.Row) error {
-	size := rowBytes(row)
+	size := row.Size()
 	w.streams.add(row.Stream)
 	w.rows++
-	w.bytes += int64(size)
 	if size > 4*batchBytes { // queued copies of large rows would exceed the memory budget
 		if err := w.drain(); err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
+	"time"
 
 	"github.com/strandline/strandline/internal/export/exportsource"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
@@ -34,7 +35,7 @@ for reader, rows in ("DuckDB", in_duckdb.to_arrow_table().to_pylist()), ("Polars
     assert got == want, (reader, got[0], got[-2:])
 `
 
-func TestGuideSnippetsReadLateColumnsAndBinaryRows(t *testing.T) {
+func needReaders(t *testing.T) {
 	if testing.Short() {
 		t.Skip("needs python3")
 	}
@@ -42,6 +43,38 @@ func TestGuideSnippetsReadLateColumnsAndBinaryRows(t *testing.T) {
 	if err := exec.CommandContext(t.Context(), "python3", "-c", "import duckdb, pandas, polars, pyarrow").Run(); err != nil {
 		t.Skipf("python3 lacks a reader: %v; .ci/run shows what to install", err)
 	}
+}
+
+func TestGuideSnippetReadsOnlyOneDay(t *testing.T) {
+	needReaders(t)
+	guide, err := os.ReadFile("../../docs/guides/batch-reads.md")
+	wantErr(t, err, nil)
+	snippet := regexp.MustCompile("(?s)<!-- file: read_days.py -->\n```python\n(.*?)```").FindSubmatch(guide)
+	if snippet == nil {
+		t.Fatal("the guide has no snippet for partitions")
+	}
+	check := exec.CommandContext(t.Context(), "python3", "-c", string(snippet[1])+`
+counts = len(in_duckdb.select("stream").fetchall()), len(in_polars.collect()), len(in_pandas)
+assert counts == (2, 2, 2), counts`)
+	check.Dir = t.TempDir()
+	to, err := openDirectory(filepath.Join(check.Dir, "days"))
+	wantErr(t, err, nil)
+	start := time.Date(2027, 1, 4, 0, 0, 0, 0, time.UTC).UnixNano()
+	source := &scripted{rows: []exportsource.Row{{Time: -1}, {Time: start - 1}, {Time: start}, {Time: start + day - 1}, {Time: start + day}}}
+	for i := range source.rows {
+		source.rows[i].Stream = "s"
+	}
+	report, err := Run(t.Context(), source, to, Options{Format: Parquet, Part: 1, Parts: 1, PartitionBy: ByDay})
+	wantErr(t, err, nil)
+	// A reader that opened this other day would fail.
+	wantErr(t, os.WriteFile(to.path(report.Files[1]), []byte("not Parquet"), 0o600), nil)
+	if out, err := check.CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+func TestGuideSnippetsReadLateColumnsAndBinaryRows(t *testing.T) {
+	needReaders(t)
 	var rows []exportsource.Row
 	for range 30_000 {
 		rows = append(rows, exportsource.Row{Stream: "007", Payload: []byte("007")})
@@ -64,7 +97,7 @@ func TestGuideSnippetsReadLateColumnsAndBinaryRows(t *testing.T) {
 		to, err := openDirectory(filepath.Join(check.Dir, folder))
 		wantErr(t, err, nil)
 		for _, source := range []*scripted{{rows: rows[:1], plain: true}, {rows: rows[1:]}} {
-			_, err = Run(t.Context(), source, to, Options{Format: format, Part: 1, Parts: 1, FileBytes: 25_000 * int64(rowBytes(&rows[0]))})
+			_, err = Run(t.Context(), source, to, Options{Format: format, Part: 1, Parts: 1, FileBytes: 25_000 * int64(rows[0].Size())})
 			wantErr(t, err, nil)
 		}
 		if out, err := check.CombinedOutput(); err != nil {

@@ -2,6 +2,7 @@ package export
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"path/filepath"
@@ -20,9 +21,9 @@ func insideError(to, owned string) error {
 	return fmt.Errorf("%w: %s is inside %s, which holds a deployment or a backup; pass a --to outside it", ErrWrongDestination, objstore.Shown(to), owned)
 }
 
-// Open opens a path, or a file, s3 or minio URL, until the source is closed. It creates a missing
-// directory, and refuses a place inside any deployment's bucket or backup.
-func Open(ctx context.Context, to string, source *node.Node) (Destination, error) {
+// Open opens a path, or the URL of a directory or bucket. It creates a missing directory, and refuses
+// a place inside the source's stores, or inside any other deployment's bucket or backup.
+func Open(ctx context.Context, to string, source []*objstore.Store) (Destination, error) {
 	if !strings.Contains(to, "://") {
 		return openPath(to)
 	}
@@ -37,20 +38,26 @@ func Open(ctx context.Context, to string, source *node.Node) (Destination, error
 	if err != nil {
 		return nil, err
 	}
-	source.OnClose(driver.Close)
-	for _, store := range source.Stores() {
+	if err := checkOutside(ctx, to, driver, source); err != nil {
+		return nil, errors.Join(err, driver.Close())
+	}
+	return openBucket(driver)
+}
+
+func checkOutside(ctx context.Context, to string, driver objstore.Driver, source []*objstore.Store) error {
+	for _, store := range source {
 		if backup.IsWithin(driver.Name(), store.Name()) {
-			return nil, insideError(to, store.Name())
+			return insideError(to, store.Name())
 		}
 	}
 	owned, err := backup.FindEnclosing(ctx, to, ownerKeys()...)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if owned != "" {
-		return nil, insideError(to, owned)
+		return insideError(to, owned)
 	}
-	return openBucket(driver)
+	return nil
 }
 
 func openPath(to string) (Destination, error) {

@@ -51,8 +51,10 @@ const (
 type Options struct {
 	Deployment    segment.UUID
 	Prefix, Topic string
-	Format        Format
-	Part, Parts   int // Part counts from 1
+	// LimitedTo has the prefixes of a token that covers only a part of Prefix.
+	LimitedTo   []string
+	Format      Format
+	Part, Parts int // Part counts from 1
 
 	Decode      Decoding
 	Columns     []Column

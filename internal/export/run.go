@@ -45,8 +45,9 @@ func newReport(since time.Time) Report {
 type run struct {
 	options Options
 	ledger  *ledger
-	cursor  exportsource.Cursor
-	file    *fileWriter // nil between files
+	cursor  *exportsource.Cursor
+	repeats []repeatFilter
+	files   *fileSet // nil between commits
 	report  Report
 	tally   tally // of the files that this run wrote
 
@@ -93,21 +94,24 @@ func Run(ctx context.Context, from Source, to Destination, o Options) (Report, e
 	for _, message := range r.tally.warnings(o.Columns) {
 		o.Warn(message)
 	}
-	r.report.TotalRows, r.report.TotalFiles = l.state.Rows, l.state.Files
+	r.report.TotalRows, r.report.TotalFiles = l.state.Rows, l.state.Files-l.state.Lost
 	return r.report, err
 }
 
 // resume finishes or deletes what the previous run left, and loads its cursor.
 func (r *run) resume(ctx context.Context) error {
 	l := r.ledger
-	pending, confirmed := l.state.Pending, l.state.Files
-	if err := l.finishPending(ctx, r.options.MissingFile); err != nil {
+	files, err := l.finishPending(ctx, r.options.MissingFile)
+	if err != nil {
 		return err
 	}
-	if l.state.Files > confirmed {
-		r.count(*pending)
-	} else if pending != nil && pending.PartsLost {
-		r.options.Warn("the store damaged the unfinished upload of " + l.nextFile() + ", so its rows are exported again")
+	for _, f := range files {
+		if f.lost() && r.options.MissingFile != FileLost {
+			r.options.Warn("the store damaged the unfinished upload of " + f.name + ", so its rows are exported again")
+		}
+	}
+	if err := r.noteConfirmed(ctx, files); err != nil {
+		return err
 	}
 	if err := l.checkNextIsFree(ctx); err != nil {
 		return err
@@ -118,13 +122,12 @@ func (r *run) resume(ctx context.Context) error {
 	if err := r.clean(ctx, l.discardAbandoned); err != nil {
 		return err
 	}
-	if len(l.state.Cursor) == 0 {
-		return nil
+	r.cursor, err = l.decodeCursor(l.state.Cursor)
+	if err != nil {
+		return err
 	}
-	if err := json.Unmarshal(l.state.Cursor, &r.cursor); err != nil {
-		return damaged(l.checkpointName(), "has an invalid cursor: "+err.Error())
-	}
-	return nil
+	r.repeats, err = l.repeatFilters(r.cursor)
+	return err
 }
 
 // checkLastFile warns a user who deleted the data files in order to start again.
@@ -139,7 +142,7 @@ func (r *run) checkLastFile(ctx context.Context) error {
 	} else if err != nil {
 		return err
 	}
-	return r.clean(ctx, l.discardRivals)
+	return r.discardRivals(ctx, []string{l.lastFile()})
 }
 
 // clean tolerates a store that refuses the cleanup, because readers cannot see leftovers.
@@ -158,24 +161,26 @@ func (r *run) clean(ctx context.Context, discard func(context.Context) error) er
 
 func (r *run) copyRows(ctx context.Context, from Source, q exportsource.Query) (err error) {
 	defer func() {
-		if r.file != nil {
-			r.file.abort()
+		if r.files != nil {
+			r.files.abort(ctx)
 		}
 	}()
 	defer r.noteAddedColumns(r.columns(), r.ledger.state.Files)
-	r.report.Source, err = from.Read(ctx, q, &r.cursor, exportsource.Handler{
-		Row:      func(row *exportsource.Row) error { return r.addRow(ctx, row) },
-		Lost:     r.noteLosses,
-		Stale:    func(found []exportsource.Stale) error { return r.noteStale(ctx, found) },
-		Progress: r.options.Progress,
+	r.report.Source, err = from.Read(ctx, q, r.cursor, exportsource.Handler{
+		Row:       func(row *exportsource.Row) error { return r.addRow(ctx, row) },
+		Save:      func() error { return r.commitIfFull(ctx) },
+		SaveBytes: r.options.FileBytes,
+		Lost:      r.noteLosses,
+		Stale:     func(found []exportsource.Stale) error { return r.noteStale(ctx, found) },
+		Progress:  r.options.Progress,
 	})
 	if err != nil {
 		return err
 	}
-	if r.file != nil {
-		return r.finishFile(ctx)
+	if r.files != nil {
+		return r.commit(ctx)
 	}
-	cursor, err := json.Marshal(&r.cursor)
+	cursor, err := json.Marshal(r.cursor)
 	if err != nil || bytes.Equal(cursor, r.ledger.state.Cursor) {
 		return err
 	}
@@ -192,7 +197,7 @@ func (r *run) noteLosses(losses []exportsource.Loss) error {
 		return nil
 	}
 	removed := slices.ContainsFunc(losses, func(l exportsource.Loss) bool { return !l.MayBeRecoverable() })
-	if r.file != nil && removed {
+	if r.files != nil && removed {
 		r.options.Warn("the unfinished file is discarded, so earlier rows may be lost too; repeat the command to list them before you pass --skip-expired")
 	}
 	return ErrRowsLost
@@ -215,49 +220,69 @@ func (r *run) noteAddedColumns(earlier columns, earlierFiles int64) {
 }
 
 func (r *run) addRow(ctx context.Context, row *exportsource.Row) error {
-	if r.file == nil {
-		out, err := r.ledger.to.stage(ctx, r.ledger.nextFile())
-		if err != nil {
-			return r.writeError(err)
+	for _, filter := range r.repeats {
+		if filter.isExported(row, r.options.PartitionBy) {
+			return nil
 		}
-		r.file = newFileWriter(out, r.options.Format, r.columns(), r.options.Table())
 	}
-	if err := r.file.add(row); err != nil {
-		return r.writeError(err)
+	if r.files == nil {
+		format, schema, table := r.options.Format, r.columns(), r.options.Table()
+		r.files = newFileSet(r.ledger, r.options.FileBytes, func(out stagingWriter) *fileWriter {
+			return newFileWriter(out, format, schema, table)
+		})
 	}
-	if r.file.bytes < r.options.FileBytes {
+	return r.files.add(ctx, row)
+}
+
+func (r *run) commitIfFull(ctx context.Context) error {
+	if r.files == nil || !r.files.full() {
 		return nil
 	}
-	return r.finishFile(ctx)
+	return r.commit(ctx)
 }
 
-func (r *run) writeError(err error) error {
-	return fmt.Errorf("write %s: %w", r.ledger.nextFile(), err)
-}
-
-func (r *run) finishFile(ctx context.Context) error {
-	cursor, err := json.Marshal(&r.cursor)
+// commit fails after a lost file, because the cursor has passed its rows.
+func (r *run) commit(ctx context.Context) error {
+	cursor, err := json.Marshal(r.cursor)
 	if err != nil {
 		return err
 	}
-	file := pendingFile{streamList: streamList{r.file.streams.encode()}, Rows: r.file.rows, Cursor: cursor}
-	file.staged, err = r.file.finish()
+	c, err := r.files.finish(ctx)
 	if err != nil {
-		return r.writeError(err)
-	}
-	file.ErrorRows = r.file.tally.errorRows
-	r.tally.add(r.file.tally)
-	r.file = nil
-	if err := r.ledger.add(ctx, file); err != nil {
 		return err
 	}
-	r.count(file)
-	return r.clean(ctx, r.ledger.discardRivals)
+	for _, p := range r.files.partitions {
+		r.tally.add(p.tally)
+	}
+	c.Cursor, r.files = cursor, nil
+	files, err := r.ledger.add(ctx, c)
+	if err != nil {
+		return err
+	}
+	if err := r.noteConfirmed(ctx, files); err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(files, publication.lost); i >= 0 {
+		return fmt.Errorf("publish %s: %w%s; run the command again", files[i].name, errPartsLost, responseOf(files[i].absence))
+	}
+	return nil
 }
 
-func (r *run) count(file pendingFile) {
-	r.report.Rows += file.Rows
-	r.report.ErrorRows += file.ErrorRows
-	r.report.Bytes += file.Size
-	r.report.Files = append(r.report.Files, r.ledger.lastFile())
+// noteConfirmed counts the files that are not lost, and deletes their rivals.
+func (r *run) noteConfirmed(ctx context.Context, files []publication) error {
+	var names []string
+	for _, f := range files {
+		if !f.lost() {
+			r.report.Rows += f.Rows
+			r.report.ErrorRows += f.ErrorRows
+			r.report.Bytes += f.Size
+			names = append(names, f.name)
+		}
+	}
+	r.report.Files = append(r.report.Files, names...)
+	return r.discardRivals(ctx, names)
+}
+
+func (r *run) discardRivals(ctx context.Context, names []string) error {
+	return r.clean(ctx, func(ctx context.Context) error { return r.ledger.discardRivals(ctx, names) })
 }

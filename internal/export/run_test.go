@@ -21,7 +21,7 @@ import (
 const checkpointName = stateDir + "part-0001-of-0001.checkpoint"
 
 func TestKillAtEveryStep(t *testing.T) {
-	onEachKind(t, func(_ *testing.T, newSite func() *site) {
+	onEachLayout(t, func(_ *testing.T, newSite func() *site) {
 		for step, reached := 1, true; reached; step++ {
 			s := newSite()
 			reached = s.killAt(step)
@@ -33,14 +33,19 @@ func TestKillAtEveryStep(t *testing.T) {
 }
 
 func TestEveryRequestFails(t *testing.T) {
+	t.Run("plain", func(t *testing.T) { failEveryRequest(t, "") })
+	t.Run("table", func(t *testing.T) { failEveryRequest(t, ByDay) })
+}
+
+func failEveryRequest(t *testing.T, by Partitioning) {
 	forms := []faultstore.Form{faultstore.FormNotApplied, faultstore.FormAnswerLost, faultstore.FormCrash, faultstore.FormCrashAfter}
 	faultstore.Sweep(t, faultstore.SweepOptions{Forms: forms}, func(t *testing.T, f *faultstore.Injector) {
 		synctest.Test(t, func(t *testing.T) {
 			to, err := openBucket(f.Wrap(newMemory()))
 			wantErr(t, err, nil)
 			to.partBytes = 200
-			s := &site{T: t, to: to}
-			_, err = Run(t.Context(), &counter{rows: 3}, to, twoRowsPerFile())
+			s := &site{T: t, to: to, by: by}
+			_, err = Run(t.Context(), s.source(3), to, s.options())
 			if !f.Hit() {
 				wantErr(t, err, nil)
 			}
@@ -55,14 +60,14 @@ func TestEveryRequestFails(t *testing.T) {
 }
 
 func TestSecondProcessAtEveryStep(t *testing.T) {
-	onEachKind(t, func(t *testing.T, newSite func() *site) {
+	onEachLayout(t, func(t *testing.T, newSite func() *site) {
 		for step, reached := 1, true; reached; step++ {
 			s := newSite()
 			var first, second error
 			reached, first = s.exportWith(step, func() error {
-				o := twoRowsPerFile()
+				o := s.options()
 				o.FileBytes = 1 // its files differ from the first one's
-				_, second = Run(t.Context(), &counter{rows: 4}, s.to, o)
+				_, second = Run(t.Context(), s.source(4), s.to, o)
 				return nil
 			})
 			if first != nil {
@@ -77,24 +82,27 @@ func TestSecondProcessAtEveryStep(t *testing.T) {
 }
 
 func TestFilesDisappearAfterAKill(t *testing.T) {
-	onEachKind(t, func(t *testing.T, newSite func() *site) {
+	onEachLayout(t, func(t *testing.T, newSite func() *site) {
 		for answer, remove := range map[MissingFile]func(*site){FileMoved: (*site).moveFiles, FileLost: func(s *site) { s.discardStaged() }} {
 			refusals := 0
 			for step, reached := 1, true; reached; step++ {
-				s, o := newSite(), twoRowsPerFile()
+				s := newSite()
+				o := s.options()
 				reached = s.killAt(step)
 				remove(s)
-				_, err := Run(t.Context(), &counter{rows: 5}, s.to, o)
+				_, err := Run(t.Context(), s.source(5), s.to, o)
 				if errors.Is(err, ErrMissingFile) {
 					refusals++
 					o.MissingFile = answer
-					_, err = Run(t.Context(), &counter{rows: 5}, s.to, o)
+					_, err = Run(t.Context(), s.source(5), s.to, o)
 				}
 				wantErr(t, err, nil)
 				s.wantExactly(5)
 			}
 			// A file is staged during two steps, and published but not confirmed during four.
-			if want := map[MissingFile]int{FileMoved: 2 * 4, FileLost: 2 * 2}[answer]; refusals != want {
+			// Files of one commit share those steps, in any order.
+			want, together := map[MissingFile]int{FileMoved: 2 * 4, FileLost: 2 * 2}[answer], newSite().by != ""
+			if refusals < want || refusals > want && !together {
 				t.Errorf("%s: %d refusals for two files, want %d", answer, refusals, want)
 			}
 		}
@@ -102,7 +110,7 @@ func TestFilesDisappearAfterAKill(t *testing.T) {
 }
 
 func TestDamagedRecordsStopTheExport(t *testing.T) {
-	onEachKind(t, func(t *testing.T, newSite func() *site) {
+	onEachLayout(t, func(t *testing.T, newSite func() *site) {
 		other := newSite()
 		other.export(4, nil)
 		for name, damage := range map[string]func(s *site, older []byte){
@@ -113,7 +121,7 @@ func TestDamagedRecordsStopTheExport(t *testing.T) {
 			"older":                  func(s *site, older []byte) { s.replace(checkpointName, older) },
 			"foreign":                func(s *site, _ []byte) { s.replace(checkpointName, other.content(checkpointName)) },
 			"edited": func(s *site, older []byte) {
-				s.replace(checkpointName, bytes.Replace(older, []byte(`"files":1`), []byte(`"files":2`), 1))
+				s.replace(checkpointName, bytes.Replace(older, []byte(`"files":`), []byte(`"files":1`), 1))
 			},
 		} {
 			t.Log(name)
@@ -150,12 +158,15 @@ func TestDestinationKeepsItsSettings(t *testing.T) {
 			}
 		}
 		for named, change := range map[string]func(*Options){
-			"deployment":  func(o *Options) { o.Deployment[0]++ },
-			"--prefix":    func(o *Options) { o.Prefix = "other" },
-			`--prefix ""`: func(o *Options) { o.Topic = "other" },
-			"--format":    func(o *Options) { o.Format = Parquet },
-			"--part":      func(o *Options) { o.Parts = 2 },
-			"--since":     func(o *Options) { o.Since, o.SinceText = time.Time{}, "" },
+			"deployment":             func(o *Options) { o.Deployment[0]++ },
+			"--prefix":               func(o *Options) { o.Prefix = "other" },
+			`--prefix ""`:            func(o *Options) { o.Topic = "other" },
+			"--format":               func(o *Options) { o.Format = Parquet },
+			"--part":                 func(o *Options) { o.Parts = 2 },
+			"limited to":             func(o *Options) { o.LimitedTo = []string{"a/"} },
+			"without --partition-by": func(o *Options) { o.PartitionBy = ByDay },
+			"without --decode":       func(o *Options) { o.Decode = DecodeOTLP },
+			"--since":                func(o *Options) { o.Since, o.SinceText = time.Time{}, "" },
 		} {
 			err := runWith(change)
 			if !errors.Is(err, ErrWrongDestination) || !strings.Contains(err.Error(), named) {

@@ -5,18 +5,22 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/strandline/strandline/internal/export/exportsource"
 	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/segment"
 )
 
-// counter is a stream whose rows are the numbers from 1.
+// counter is a stream whose rows are numbered from 1, and take turns among three days.
 type counter struct {
 	rows   int
 	losses []exportsource.Loss
@@ -30,16 +34,17 @@ func (*counter) Start(context.Context, exportsource.Query) (exportsource.Start, 
 func (s *counter) Read(_ context.Context, q exportsource.Query, c *exportsource.Cursor, h exportsource.Handler) (exportsource.Result, error) {
 	s.query = q
 	err := h.Lost(s.losses)
-	for seq := c.Known["s"].Seq + 1; err == nil && int(seq) <= s.rows; seq++ {
-		pos := segment.Pos{Epoch: 1, Seq: seq}
-		c.Known = map[string]segment.Pos{"s": pos}
-		err = h.Row(&exportsource.Row{Stream: "s", Pos: pos, Payload: []byte(strconv.Itoa(int(seq)))})
+	for seq := 1; err == nil && seq <= s.rows; seq++ {
+		row := &exportsource.Row{Stream: "s", Pos: segment.Pos{Epoch: 1, Seq: segment.Seq(seq)}, Time: int64(seq%3-1) * day, Payload: fmt.Appendf(nil, `{"n":%d}`, seq)}
+		if !c.Includes(row) {
+			err = errors.Join(json.Unmarshal(fmt.Appendf(nil, `{"chains":[{"epoch":1,"next":%d,"listed":%d}]}`, seq+1, s.rows+1), c), h.Deliver(row))
+		}
 	}
 	return exportsource.Result{}, err
 }
 
 func twoRowsPerFile() Options {
-	return Options{Format: NDJSON, Part: 1, Parts: 1, FileBytes: 2 * fixedBytes}
+	return Options{Format: NDJSON, Part: 1, Parts: 1, FileBytes: 2 * exportsource.FixedBytes}
 }
 
 func wantErr(t *testing.T, got, want error) {
@@ -54,6 +59,40 @@ type site struct {
 	*testing.T
 	to    Destination
 	moved []int
+	// by also adds a column, and doubles the rows, so that a commit has several files and a spill.
+	by Partitioning
+}
+
+func (s *site) options() Options {
+	o := twoRowsPerFile()
+	if s.by != "" {
+		o.PartitionBy, o.Columns = s.by, []Column{{Path: "n", Type: Int64Column, Name: "n"}}
+	}
+	return o
+}
+
+func (s *site) scaled(rows int) int {
+	if s.by != "" {
+		return 2 * rows
+	}
+	return rows
+}
+
+func (s *site) source(rows int) *counter { return &counter{rows: s.scaled(rows)} }
+
+// onEachLayout is onEachKind, without and with partitions and columns.
+func onEachLayout(t *testing.T, test func(t *testing.T, newSite func() *site)) {
+	for name, by := range map[string]Partitioning{"plain": "", "table": ByDay} {
+		t.Run(name, func(t *testing.T) {
+			onEachKind(t, func(t *testing.T, newSite func() *site) {
+				test(t, func() *site {
+					s := newSite()
+					s.by = by
+					return s
+				})
+			})
+		})
+	}
 }
 
 func newMemory() *memstore.Driver {
@@ -81,7 +120,7 @@ func onEachKind(t *testing.T, test func(t *testing.T, newSite func() *site)) {
 
 func (s *site) export(rows int, want error) Report {
 	s.Helper()
-	report, err := Run(s.Context(), &counter{rows: rows}, s.to, twoRowsPerFile())
+	report, err := Run(s.Context(), s.source(rows), s.to, s.options())
 	wantErr(s.T, err, want)
 	return report
 }
@@ -103,17 +142,27 @@ func (s *site) content(name string) []byte {
 	return body
 }
 
-// rows fails if a file is partial.
+// rows fails if a file is partial, or has a row out of order or in the wrong folder.
 func (s *site) rows() []int {
 	rows := slices.Clone(s.moved)
 	for _, name := range s.dataFiles() {
+		previous := 0
 		for line := range bytes.SplitSeq(bytes.TrimSpace(s.content(name)), []byte{'\n'}) {
 			var row struct {
-				Payload int `json:"payload,string"`
+				Position string    `json:"position"`
+				Time     time.Time `json:"time"`
 			}
 			wantErr(s.T, json.Unmarshal(line, &row), nil)
-			rows = append(rows, row.Payload)
+			seq, err := strconv.Atoi(row.Position[epochDigits+1:])
+			wantErr(s.T, err, nil)
+			if misplaced := s.by != "" && !strings.HasPrefix(name, "day="+row.Time.Format(time.DateOnly)); misplaced || seq <= previous {
+				s.Fatalf("%s has %s after row %d", name, line, previous)
+			}
+			rows, previous = append(rows, seq), seq
 		}
+	}
+	if s.by != "" {
+		slices.Sort(rows)
 	}
 	return rows
 }
@@ -141,12 +190,29 @@ func (s *site) moveFiles() {
 	}
 }
 
+// discardStaged looks for staged files in a way of its own, so that it also finds those that a run would overlook.
 func (s *site) discardStaged() (count int) {
-	l := ledger{to: s.to, part: partName(1, 1), format: NDJSON}
-	for number := range int64(6) {
-		ids, err := s.to.stagedIDs(s.Context(), l.fileName(number))
-		wantErr(s.T, errors.Join(err, l.discard(s.Context(), l.fileName(number), ids)), nil)
-		count += len(ids)
+	switch to := s.to.(type) {
+	case *directory:
+		staged, err := filepath.Glob(to.path(stateDir + "*" + stagedInfix + "*"))
+		wantErr(s.T, err, nil)
+		for _, name := range staged {
+			wantErr(s.T, os.Remove(name), nil)
+		}
+		return len(staged)
+	case *bucket:
+		l, prefixes := ledger{part: partName(1, 1), format: NDJSON}, []string{folderPrefix}
+		for number := range int64(6) { // MinIO lists uploads only by their full key
+			prefixes = append(prefixes, l.fileName(number))
+		}
+		for _, prefix := range prefixes {
+			uploads, err := to.store.ListUploads(s.Context(), prefix)
+			wantErr(s.T, err, nil)
+			for _, u := range uploads {
+				wantErr(s.T, to.discard(s.Context(), u.Key, u.ID), nil)
+			}
+			count += len(uploads)
+		}
 	}
 	return count
 }
@@ -154,7 +220,7 @@ func (s *site) discardStaged() (count int) {
 func (s *site) wantRows(rows int) {
 	s.Helper()
 	var want []int
-	for i := range rows {
+	for i := range s.scaled(rows) {
 		want = append(want, i+1)
 	}
 	if got := s.rows(); !slices.Equal(got, want) {
@@ -208,15 +274,15 @@ func (s stepped) stage(ctx context.Context, name string) (w stagingWriter, _ err
 
 // exportWith exports four rows, runs event at one step, and reports whether the run had that step.
 func (s *site) exportWith(step int, event func() error) (reached bool, _ error) {
+	var steps atomic.Int64
 	to := stepped{s.to, func() error {
-		step--
-		if step != 0 {
+		if steps.Add(1) != int64(step) {
 			return nil
 		}
 		return event()
 	}}
-	_, err := Run(s.Context(), &counter{rows: 4}, to, twoRowsPerFile())
-	return step <= 0, err
+	_, err := Run(s.Context(), s.source(4), to, s.options())
+	return steps.Load() >= int64(step), err
 }
 
 func (s *site) killAt(step int) (reached bool) {

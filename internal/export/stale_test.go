@@ -13,14 +13,18 @@ type scripted struct {
 	counter
 	stale []exportsource.Stale
 	rows  []exportsource.Row
-	plain bool // its files lack the columns of Kafka records
+	plain bool   // its files lack the columns of Kafka records
+	done  func() // follows the last row, if it is set
 }
 
 func (s *scripted) Read(_ context.Context, _ exportsource.Query, c *exportsource.Cursor, h exportsource.Handler) (exportsource.Result, error) {
 	c.Kafka = !s.plain
 	err := h.Stale(s.stale)
 	for i := 0; err == nil && i < len(s.rows); i++ {
-		err = h.Row(&s.rows[i])
+		err = h.Deliver(&s.rows[i])
+	}
+	if s.done != nil {
+		s.done()
 	}
 	return exportsource.Result{}, err
 }

@@ -51,13 +51,16 @@ func (u *upload) Write(p []byte) (written int, _ error) {
 		if u.ctx.Err() != nil {
 			return written, context.Cause(u.ctx)
 		}
-		if u.buffer == nil {
+		if u.buffer == nil && len(u.parts) > 0 { // the first part grows, because most partitions are small
 			u.buffer = u.emptyBuffer()
 		}
-		n := min(len(p)-written, cap(u.buffer)-len(u.buffer))
+		n := min(len(p)-written, u.bucket.partBytes-len(u.buffer))
+		if needed := len(u.buffer) + n; needed > cap(u.buffer) {
+			u.buffer = append(make([]byte, 0, min(4*needed, u.bucket.partBytes)), u.buffer...)
+		}
 		u.buffer = append(u.buffer, p[written:written+n]...)
 		written += n
-		if len(u.buffer) == cap(u.buffer) {
+		if len(u.buffer) == u.bucket.partBytes {
 			u.sendBuffer()
 		}
 	}

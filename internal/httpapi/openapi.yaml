@@ -522,6 +522,28 @@ paths:
           content:
             application/json: {schema: {$ref: "#/components/schemas/Erased"}}
         default: {$ref: "#/components/responses/problem"}
+  /v1/exports:
+    post:
+      operationId: export
+      x-scope: read
+      x-kind: filtered
+      summary: Run one step of strandline export --server
+      description: >-
+        Reads the uploaded rows that an export's cursor lacks, with the checks of a direct export. It stores nothing.
+        The request and the messages belong to that command and can change with any release, so other programs should use GET /v1/rows.
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {type: object}}
+      responses:
+        "200":
+          description: >-
+            Frames of one byte for the kind, a big-endian length in four bytes, and the content. The kinds are m (a message),
+            k (a keep-alive, every 10 seconds), p (a problem, which ends the response) and z (the end of a complete response).
+          headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
+          content:
+            application/octet-stream: {schema: {type: string, format: binary}}
+        default: {$ref: "#/components/responses/problem"}
   /v1/purges:
     post:
       operationId: findPurges

@@ -14,7 +14,7 @@ func (s *server) without(table []route) []route {
 	}
 	for i := range table {
 		switch p := table[i].Pattern; {
-		case p == "/v1/flush", p == "/v1/rows", p == "/v1/streams", p == "/v1/shards", p == "/v1/entry", strings.HasPrefix(p, "/v1/streams/"), strings.HasPrefix(p, "/v1/shards/"):
+		case p == "/v1/flush", p == "/v1/rows", p == exportsPattern, p == "/v1/streams", p == "/v1/shards", p == "/v1/entry", strings.HasPrefix(p, "/v1/streams/"), strings.HasPrefix(p, "/v1/shards/"):
 			table[i].off = true
 		}
 	}

@@ -91,6 +91,7 @@ func (s *server) table() []route {
 		named(appends(streamPattern+"/confirm", replying(s, s.confirm), "token", "ack")),
 		named(rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "until", "tail", "format", "limit", "follow", "offset", "from_offset", "contains", "severity", "paged", "published")),
 		filtered(rows("GET", "/v1/rows", s.rowsByPrefix, "prefix", "since", "until", "format", "limit", "published", "shard", "from", "follow", "tail", "after", "wait", "contains", "severity")),
+		filtered(route{Route: Route{"POST", exportsPattern, ScopeRead}, serve: s.reading(s.export), query: []string{}, off: s.Export == nil}),
 		named(unary("POST", streamPattern+"/trim", ScopeAdmin, replying(s, s.trim), "if_last", "force", "purge", "reference")),
 		named(unary("DELETE", streamPattern, ScopeAdmin, replying(s, s.remove), "purge", "reference", "if_last", "force")),
 		filtered(giving(ndjsonType, unary("GET", "/v1/streams", ScopeRead, s.list, "prefix", "after", "limit", "live", "details", "cursors", "published"))),

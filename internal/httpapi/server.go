@@ -35,6 +35,8 @@ type Deps struct {
 	// format=otlp-json. The Go client requests neither, so the embedded library leaves them nil.
 	NewDecoder  func(onlyTopic string) SchemaDecoder
 	ConvertOTLP rowformat.OTLPConverter
+	// Export serves POST /v1/exports. Without it, there is no such route.
+	Export Exporter
 
 	// Guard wraps a route of that scope with authentication; nil: none (loopback only). A
 	// request's id stands in the answer's X-Request-Id before it is called.

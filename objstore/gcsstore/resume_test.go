@@ -13,7 +13,6 @@ import (
 
 	"github.com/strandline/strandline/internal/export"
 	"github.com/strandline/strandline/internal/export/exportsource"
-	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/internal/gcstest"
 	"github.com/strandline/strandline/segment"
@@ -35,7 +34,7 @@ func (oneRow) Read(_ context.Context, _ exportsource.Query, c *exportsource.Curs
 }
 
 func exportTo(t *testing.T, endpoint string, missing export.MissingFile) error {
-	to, err := export.Open(t.Context(), "gs://logs/prod?endpoint="+endpoint, &node.Node{})
+	to, err := export.Open(t.Context(), "gs://logs/prod?endpoint="+endpoint, nil)
 	must(t, err)
 	_, err = export.Run(t.Context(), oneRow{}, to, export.Options{Format: export.NDJSON, Part: 1, Parts: 1, MissingFile: missing})
 	return err

@@ -112,7 +112,7 @@ func (c *chainRead) scan(ctx context.Context, from segment.Seq) error {
 			continue
 		}
 		c.decode(&row.ShardRow, &out)
-		if err := c.handler.Row(&out); err != nil {
+		if err := c.handler.Deliver(&out); err != nil {
 			return err
 		}
 	}
@@ -128,7 +128,7 @@ func (c *chainRead) take(row *coldload.ShardRow) bool {
 }
 
 func (c *chainRead) decode(row *coldload.ShardRow, out *Row) {
-	*out = Row{Stream: row.Stream, Pos: c.pos(row.Seq), Time: row.Time, Payload: row.Payload}
+	*out = Row{Stream: row.Stream, Pos: c.pos(row.Seq), Time: row.Time, Payload: row.Payload, Shard: c.row.Shard}
 	if _, partition, ok := c.topics.Parse(row.Stream); ok {
 		record, _ := topic.FromRow(row.Row)
 		out.InTopic, out.Partition, out.Offset = true, partition, record.Offset

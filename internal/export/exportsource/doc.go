@@ -9,6 +9,9 @@
 // scan silently omits trimmed rows, so a chain's position moves only after its streams were checked
 // for trims once more.
 //
+// A Remote runs the same read on a server; see Serve. It sends its cursor with each request, so the
+// server keeps no state.
+//
 // Several processes can each read one part. A row's part depends only on the query, the name of its
 // stream and the number of shards in its epoch.
 package exportsource

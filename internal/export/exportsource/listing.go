@@ -23,7 +23,7 @@ func (r *run) listStreams(ctx context.Context) error {
 	}
 	epochs := slices.CompactFunc(slices.Clone(r.chains), func(a, b *chainRead) bool { return a.row.Epoch == b.row.Epoch })
 	r.listing = &table{}
-	return streamops.EachStream(ctx, r.catalog, r.query.Prefix, "", func(st *catalog.Stream) (bool, error) {
+	add := func(st *catalog.Stream) (bool, error) {
 		if !r.selects(st.Name) {
 			return true, nil
 		}
@@ -51,7 +51,13 @@ func (r *run) listStreams(ctx context.Context) error {
 			r.owned++
 		}
 		return true, nil
-	})
+	}
+	for _, prefix := range r.query.prefixes() {
+		if err := streamops.EachStream(ctx, r.catalog, prefix, "", add); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // selects takes a name that has the query's prefix.

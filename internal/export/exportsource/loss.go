@@ -121,7 +121,12 @@ func (c *chainRead) noteIfLost(ref *catalog.Ref) {
 
 // reportLosses reports what was removed since the previous run.
 func (r *run) reportLosses(ctx context.Context) error {
-	lasts := r.horizon.UnpurgedLasts(r.query.Prefix)
+	lasts := map[segment.Chain]segment.Seq{}
+	for _, prefix := range r.query.prefixes() {
+		for chain, last := range r.horizon.UnpurgedLasts(prefix) {
+			lasts[chain] = max(lasts[chain], last)
+		}
+	}
 	if r.query.Topic != "" && r.cursor.Streams != nil && len(r.gone) == 0 {
 		lasts = nil // a topic's streams are forgotten only after the topic is deleted
 	}

@@ -59,7 +59,7 @@ func TestLosses(t *testing.T) {
 		}, 1, "a 2-4 certain"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onSite(t, 1, func(s *site) {
+			onBothSources(t, 1, func(s *site) {
 				j := &job{Query: Query{Prefix: "a"}}
 				s.publish("a")
 				s.wantRows(j, 1)
@@ -84,7 +84,7 @@ func TestRefusedReadListsAllLostRows(t *testing.T) {
 		"stale rows":   {remove: func(s *site) { s.markUndelete("a") }, stale: true, losses: 3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onSite(t, 1, func(s *site) {
+			onBothSources(t, 1, func(s *site) {
 				j := &job{}
 				s.publish("a", "b")
 				s.wantRows(j, 2)
@@ -101,7 +101,7 @@ func TestRefusedReadListsAllLostRows(t *testing.T) {
 				var cursor Cursor
 				s.Must(json.Unmarshal(j.saved, &cursor))
 				var listed []Loss
-				_, err := s.source().Read(s.T.Context(), j.Query, &cursor, Handler{
+				_, err := s.reader().Read(s.T.Context(), j.Query, &cursor, Handler{
 					Row: func(*Row) error { return errors.New("a row followed the refusal") },
 					Lost: func(losses []Loss) error {
 						listed = append(listed, losses...)

@@ -42,7 +42,7 @@ func TestEachRowIsExportedOnceOrReported(t *testing.T) {
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			onSite(t, 2, func(s *site) {
+			onBothSources(t, 2, func(s *site) {
 				h := &history{site: s, random: rand.New(rand.NewPCG(seed, 0)), careful: seed%4 == 0}
 				s.packEvery = int(seed % 2 * packEvery)
 				h.write()
@@ -125,7 +125,8 @@ func (h *history) export(j *job, disturbed bool) {
 	j.onRow = func(got *Row) error {
 		i := sitetest.Must(strconv.Atoi(string(got.Payload)))(h.T)
 		r := h.rows[i]
-		if i >= existing || r.exported || r.pos != got.Pos || !j.wants(r) {
+		tooNew := i >= existing && !h.throughServer // each request reads up to the current end
+		if tooNew || r.exported || r.pos != got.Pos || !j.wants(r) {
 			h.T.Fatalf("unexpected row %+v at %s", r, got.Pos)
 		}
 		r.exported = true

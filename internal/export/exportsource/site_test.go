@@ -29,6 +29,8 @@ type site struct {
 	fills       byte
 	packEvery   int
 	gets, bytes atomic.Int64
+	// throughServer makes a request for each row, so that the cursor is current after each.
+	throughServer bool
 }
 
 func onSite(t *testing.T, shards uint32, test func(*site)) {
@@ -107,6 +109,15 @@ func (s *site) forget(stream string) {
 
 func (s *site) source() *Source { return sitetest.Must(New(s.Node(nil)))(s.T) }
 
+func (s *site) reader() reader {
+	if s.throughServer {
+		return s.server(nil).remote()
+	}
+	source := s.source()
+	source.packEvery = s.packEvery
+	return source
+}
+
 // job is an export whose cursor passes through JSON between its runs.
 type job struct {
 	Query
@@ -125,24 +136,26 @@ func (s *site) run(j *job) (rows int) {
 	if j.saved != nil {
 		s.Must(json.Unmarshal(j.saved, &c))
 	}
-	source := s.source()
+	source := s.reader()
 	if j.indexed {
 		create := func(context.Context) (catalog.Catalog, error) { return memory.New(memory.Options{}), nil }
 		index := sitetest.Must(bucketindex.OfBuckets(s.T.Context(), s.Classes, bucketindex.Options{Create: create}))(s.T)
 		defer func() { s.Must(index.Close()) }()
-		source = sitetest.Must(New(index.Node))(s.T)
+		indexed := sitetest.Must(New(index.Node))(s.T)
+		source, indexed.packEvery = indexed, s.packEvery
 		time.Sleep(j.indexAge)
 	}
-	source.packEvery = s.packEvery
-	var err error
+	var err, afterRow error
 	j.result, err = source.Read(s.Counted(), j.Query, &c, Handler{
 		Row: func(r *Row) error {
 			rows++
-			if j.onRow == nil {
-				return nil
+			if j.onRow != nil {
+				afterRow = j.onRow(r)
 			}
-			return j.onRow(r)
+			return nil
 		},
+		Save:      func() error { return afterRow },
+		SaveBytes: 1,
 		Lost: func(losses []Loss) error {
 			j.losses = append(j.losses, losses...)
 			return nil

@@ -45,7 +45,7 @@ func (s *site) recordCut() {
 }
 
 func TestEveryPartReportsAReplacedTopic(t *testing.T) {
-	onSite(t, 1, func(s *site) {
+	onBothSources(t, 1, func(s *site) {
 		s.recordTopicPrefix()
 		s.storeTopic(`"id":"1"`)
 		parts := s.parts(Query{Topic: "t"}, 2)
@@ -105,7 +105,7 @@ func TestAnOldSnapshotCatchesUpOnlyToItsMoment(t *testing.T) {
 }
 
 func TestRebuildThatUndoesExportedTransactions(t *testing.T) {
-	onSite(t, 1, func(s *site) {
+	onBothSources(t, 1, func(s *site) {
 		committed, open := s.begin("committed"), s.begin("open")
 		s.add("topics/t/0", (&topic.Record{Transaction: uint64(committed.Number)}).Row())
 		s.add("topics/u/0", (&topic.Record{Transaction: uint64(open.Number)}).Row())

@@ -52,7 +52,7 @@ func TestPurgeIsReportedOnceAndIsNoLoss(t *testing.T) {
 		"rebuilt":          {after: func(s *site) { finish(s); s.writer.Stop(); s.Rebuild(false) }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onSite(t, 1, func(s *site) {
+			onBothSources(t, 1, func(s *site) {
 				j := &job{Query: Query{Prefix: "a/"}, indexed: c.indexed}
 				s.publish("a/1", "a/2", "a/3")
 				s.wantStale(j, 3, "")
@@ -171,7 +171,7 @@ func TestUndeleteConcernsThePartThatInheritedTheStream(t *testing.T) {
 		"new name":     {func(*site, *job) {}, false},
 	} {
 		t.Run(title, func(t *testing.T) {
-			onSite(t, 1, func(s *site) {
+			onBothSources(t, 1, func(s *site) {
 				parts := s.parts(query, query.Parts)
 				c.before(s, parts[1])
 				s.writer.Stop()
@@ -209,7 +209,7 @@ func TestPrefixNoticesAnUndeletedTopic(t *testing.T) {
 }
 
 func TestRestoreIsReportedOnce(t *testing.T) {
-	onSite(t, 1, func(s *site) {
+	onBothSources(t, 1, func(s *site) {
 		s.publish("a")
 		s.writer.Stop()
 		s.Rebuild(false)

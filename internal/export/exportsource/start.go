@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
@@ -13,9 +14,9 @@ import (
 // Start is where a new export begins.
 type Start struct {
 	// Cursor is the JSON of the Cursor with which each part of a destination begins, however late.
-	Cursor json.RawMessage
+	Cursor json.RawMessage `json:"cursor"`
 	// Empty means that no part has a selected stream.
-	Empty bool
+	Empty bool `json:"empty"`
 }
 
 // Start returns the current start of the query's rows, for all parts. It reads only the catalog.
@@ -37,7 +38,9 @@ func (s *Source) Start(ctx context.Context, q Query) (Start, error) {
 func (r *run) startCursor(ctx context.Context) error {
 	// Files should all have the same columns, even if the first topic comes later.
 	topics := string(cmp.Or(r.topics, topic.DefaultPrefix))
-	r.cursor.Kafka = strings.HasPrefix(topics, r.query.Prefix) || strings.HasPrefix(r.query.Prefix, topics)
+	r.cursor.Kafka = slices.ContainsFunc(r.query.prefixes(), func(prefix string) bool {
+		return strings.HasPrefix(topics, prefix) || strings.HasPrefix(prefix, topics)
+	})
 	if _, err := r.checkUndeletes(ctx); err != nil { // no file has their earlier rows
 		return err
 	}

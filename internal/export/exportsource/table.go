@@ -31,7 +31,10 @@ const (
 	purgedFlag
 )
 
-var errBadTable = errors.New("the list of streams is malformed or out of order")
+var (
+	errBadTable   = errors.New("the list of streams is malformed or out of order")
+	errLargeTable = errors.New("the list of streams is too large; export longer prefixes to separate destinations")
+)
 
 // entry is a stream without its creation time.
 type entry struct {
@@ -194,13 +197,24 @@ func (t *table) MarshalText() ([]byte, error) {
 }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
-func (t *table) UnmarshalText(text []byte) error {
+func (t *table) UnmarshalText(text []byte) error { return t.inflate(text, maxTableBytes) }
+
+func (t *table) inflate(text []byte, maxBytes int) error {
 	r := flate.NewReader(base64.NewDecoder(base64.StdEncoding, bytes.NewReader(text)))
-	data, err := io.ReadAll(io.LimitReader(r, maxTableBytes+1))
-	if err != nil || len(data) > maxTableBytes {
+	data, err := io.ReadAll(io.LimitReader(r, int64(maxBytes)+1))
+	if err != nil {
 		return errors.Join(errBadTable, err)
 	}
-	return t.parse(data)
+	if len(data) > maxBytes {
+		return errLargeTable
+	}
+	if err := t.parse(data); err != nil {
+		return err
+	}
+	if len(t.data) > maxBytes { // it has more whole names than the input
+		return errLargeTable
+	}
+	return nil
 }
 
 // parse adds each entry again, so that the other methods need no checks.

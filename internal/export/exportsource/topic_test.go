@@ -35,7 +35,7 @@ func (s *site) begin(id string) *txn.Producer {
 }
 
 func TestUndecidedRecordsAreExportedOnceTheyCommit(t *testing.T) {
-	onSite(t, 1, func(s *site) {
+	onBothSources(t, 1, func(s *site) {
 		aborted, open := s.begin("aborted"), s.begin("open")
 		for _, r := range []topic.Record{
 			{Offset: 0, Key: []byte{}, Headers: []topic.Header{{}}},
@@ -69,6 +69,6 @@ func TestUndecidedRecordsAreExportedOnceTheyCommit(t *testing.T) {
 		if want := []string{"0 0 true false 1", "1 0 false false 0", "0 2 false true 0", "0 3 false false 0"}; !slices.Equal(got, want) {
 			s.T.Errorf("got %q, want %q", got, want)
 		}
-		s.Want(sitetest.ErrOf(s.source().Read(s.T.Context(), Query{Topic: "typo"}, &Cursor{}, Handler{})), ErrNoTopic)
+		s.Want(sitetest.ErrOf(s.reader().Read(s.T.Context(), Query{Topic: "typo"}, &Cursor{}, Handler{})), ErrNoTopic)
 	})
 }

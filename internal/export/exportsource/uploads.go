@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/segment"
 )
@@ -58,6 +59,54 @@ func (s *Source) AwaitUploads(ctx context.Context, flush func(owner string) (upl
 	}
 	slices.Sort(shards)
 	return slices.Compact(shards), nil
+}
+
+// awaitSelected is AwaitUploads on a server. It waits only for the selected rows, because a token that may
+// not flush has to wait until their writers upload them anyway.
+func (s *Source) awaitSelected(ctx context.Context, q Query) ([]segment.Shard, error) {
+	read := broker.PrefixRead{Prefix: q.Prefix, Since: q.Since, Until: q.Until}
+	recent, err := s.caller.RecentRows(ctx, read)
+	if err != nil {
+		return nil, err
+	}
+	maps.DeleteFunc(recent.Ends, func(c segment.Chain, _ segment.Seq) bool { return slices.Contains(recent.Unknown, c.Shard) })
+	flushed := s.flush(ctx, recent.Ends)
+	if err := s.awaitEnds(ctx, recent.Ends); err != nil {
+		return nil, err
+	}
+	shards := append([]segment.Shard{}, recent.Unknown...)
+	for c := range recent.Ends {
+		shards = append(shards, c.Shard)
+	}
+	if len(recent.Undecided) > 0 && !flushed {
+		// A Read reports an open transaction itself, but only once that is uploaded.
+		later, err := s.caller.RecentRows(ctx, read)
+		if err != nil {
+			return nil, err
+		}
+		for _, shard := range recent.Undecided {
+			if slices.Contains(later.Undecided, shard) || slices.Contains(later.Unknown, shard) {
+				shards = append(shards, shard)
+			}
+		}
+	}
+	slices.Sort(shards)
+	return slices.Compact(shards), nil
+}
+
+// flush reports whether the owners of some chains have confirmed an upload. That needs the admin scope, and a writer.
+func (s *Source) flush(ctx context.Context, ends map[segment.Chain]segment.Seq) bool {
+	if len(ends) == 0 || s.caller.Role() != broker.RoleWriter {
+		return false
+	}
+	scope := broker.FlushScope{Shards: map[segment.Shard]bool{}}
+	for c := range ends {
+		scope.Shards[c.Shard] = true
+	}
+	ctx, cancel := context.WithTimeout(ctx, mirrorPatience)
+	defer cancel()
+	_, err := s.caller.Flush(ctx, scope)
+	return err == nil && s.caller.Forwards()
 }
 
 func (s *Source) mirroredEnds(ctx context.Context) (map[segment.Chain]segment.Seq, error) {
