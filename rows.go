@@ -132,7 +132,7 @@ func (db *DB) Rows(ctx context.Context, stream string, o ReadOptions) iter.Seq2[
 		}
 		filter, err := rowformat.NewFilter(o.Contains, o.Severity)
 		if err != nil {
-			yield(Row{}, op.failed(fmt.Errorf("%w: Contains or Severity: %w", broker.ErrInvalid, err), false))
+			yield(Row{}, op.failed(fmt.Errorf("%w: Contains or Severity: %w", client.ErrInvalid, err), false))
 			return
 		}
 		r := &reading{db: db, stream: stream, options: o, filter: filter, yield: yield}
