@@ -135,6 +135,10 @@ func TestCriteriaAreNeverShown(t *testing.T) {
 func FuzzMatchTexts(f *testing.F) {
 	f.Add("ab abc ÉA xyz q1 q2 zz", "..éa..")
 	f.Add("aa ab ac ad ae@[ af", "AZ@[`{ AE@[ 0123456789")
+	f.Add("desk", "a long row that ends with DES\u212a")
+	f.Add("id", "\u0130D at the start of a long row")
+	f.Add("time@out", "a long row that ends with TIME@OUT")
+	f.Add("größe:12", "a long row with GRÖßE:12 in the middle")
 	f.Add("k", "\u212a \\u00")
 	f.Fuzz(func(t *testing.T, list, data string) {
 		texts := strings.Fields(list)

@@ -30,6 +30,8 @@ type textSet struct {
 	texts             [][]byte
 	shortest, longest int
 
+	probe textProbe // the zero value for several texts
+
 	// filter has two bits for the hash of the first shortest bytes of each text.
 	filter  []uint64
 	shift   int
@@ -51,6 +53,9 @@ func newTextSet(texts []string) *textSet {
 			s.texts = append(s.texts, text)
 			s.shortest, s.longest = min(s.shortest, len(text)), max(s.longest, len(text))
 		}
+	}
+	if len(s.texts) == 1 {
+		s.probe = newTextProbe(s.texts[0])
 	}
 	wordBits := max(bits.Len(uint(len(s.texts)))-1, 10)
 	s.filter, s.shift = make([]uint64, 1<<wordBits), 64-wordBits
@@ -124,6 +129,9 @@ func (m *textMatcher) match(data []byte) bool {
 }
 
 func (m *textMatcher) inAnyCase(data []byte) bool {
+	if m.set.probe.excludes(data) {
+		return false
+	}
 	overlap := utf8.UTFMax * m.set.longest // a letter can be longer in upper case
 	for start := 0; start < len(data); start += foldWindow {
 		m.lower = appendLower(m.lower[:0], data[start:min(start+foldWindow+overlap, len(data))])
