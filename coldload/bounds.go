@@ -70,6 +70,7 @@ type timeRange struct{ first, last int64 }
 func (b Bounds) times() timeRange { return timeRange{b.MinTime(), b.MaxTime()} }
 
 func (r timeRange) contains(t int64) bool           { return r.covers(t, t) }
+func (r timeRange) bounded() bool                   { return !r.covers(math.MinInt64, math.MaxInt64) }
 func (r timeRange) covers(first, last int64) bool   { return r.first <= first && last <= r.last }
 func (r timeRange) overlaps(first, last int64) bool { return r.first <= last && first <= r.last }
 

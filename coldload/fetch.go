@@ -3,6 +3,7 @@ package coldload
 import (
 	"context"
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 
@@ -43,6 +44,21 @@ func coalesce(pieces []piece, gapBytes, maxStored, maxRaw int64) []group {
 		out, pieces = append(out, g), pieces[len(g.pieces):]
 	}
 	return out
+}
+
+// gapWithin returns the largest gap within one GET of these pieces, up to a limit. In a read by time a gap
+// has rows of other times, which are left out as far as a few rounds of GETs allow.
+func (r *Reader) gapWithin(times timeRange, pieces []piece, limit int64) int64 {
+	const rounds = 8
+	if !times.bounded() {
+		return limit
+	}
+	for gap := int64(scanGapBytes); gap < limit; gap *= 4 {
+		if len(coalesce(pieces, gap, math.MaxInt64, math.MaxInt64)) <= rounds*r.smallGets() {
+			return gap
+		}
+	}
+	return limit
 }
 
 // nextGroup joins the leading pieces, at least one, up to a stored and a decoded size.
@@ -106,7 +122,7 @@ const (
 
 // start launches the feeder; close ends everything it started and waits for it. The
 // buffers and the read-ahead are those of the read, from one pipeline of it to the next.
-func (r *Reader) start(ctx context.Context, lender *buffers, pieces []piece, ahead, room int64) *pipeline {
+func (r *Reader) start(ctx context.Context, lender *buffers, pieces []piece, ahead, room, gapBytes int64) *pipeline {
 	ctx, cancel := context.WithCancelCause(ctx)
 	ahead = min(max(ahead, firstAheadBytes), room)
 	lender.begin()
@@ -120,7 +136,7 @@ func (r *Reader) start(ctx context.Context, lender *buffers, pieces []piece, ahe
 	p.workers, ctx = errgroup.WithContext(ctx)
 	p.workers.Go(func() error {
 		defer close(p.queue)
-		return p.feed(ctx, pieces, ahead)
+		return p.feed(ctx, pieces, ahead, gapBytes)
 	})
 	p.workers.Go(func() error {
 		defer close(p.parts)
@@ -147,10 +163,10 @@ var errReaderDone = fmt.Errorf("the reader stopped: %w", context.Canceled)
 
 // feed sends one GET after the other into the window.
 // ahead is the read-ahead that there will be once all earlier groups are delivered.
-func (p *pipeline) feed(ctx context.Context, pieces []piece, ahead int64) error {
+func (p *pipeline) feed(ctx context.Context, pieces []piece, ahead, gapBytes int64) error {
 	for cfg := &p.reader.cfg; len(pieces) > 0; {
 		maxBytes := min(cfg.FetchBytes, max(firstAheadBytes, bufferBytes(ahead+1)/16))
-		g := nextGroup(pieces, cfg.GapBytes, maxBytes, rawPerByte*maxBytes)
+		g := nextGroup(pieces, gapBytes, maxBytes, rawPerByte*maxBytes)
 		f := &fetched{group: g, done: make(chan struct{}), cost: min(g.cost(), ahead)}
 		pieces, ahead = pieces[len(g.pieces):], p.grown(ahead, f)
 		if err := p.memory.Acquire(ctx, f.cost); err != nil {

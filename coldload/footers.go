@@ -154,6 +154,16 @@ func (r *Reader) loadFootersWith(ctx context.Context, refs []*catalog.Ref, tailB
 	return set
 }
 
+// tailBytes is tailBytesOf for a read of these times. One with a bound may need little of an object, so
+// it guesses low, and takes a second GET for a long footer.
+func (r timeRange) tailBytes(ref *catalog.Ref) int64 {
+	const shortTailBytes = 2 << 10
+	if r.bounded() && ref.Kind != catalog.RefStream {
+		return shortTailBytes
+	}
+	return tailBytesOf(ref)
+}
+
 // tailBytesOf estimates the length of an object's footer and trailer. A stream object usually
 // has only the ref's chunks.
 func tailBytesOf(ref *catalog.Ref) int64 {

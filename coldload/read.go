@@ -269,7 +269,7 @@ func (rd *reading) read(ctx context.Context, sp *span, pieces []piece) (int, err
 		return n, err
 	}
 	caches := rd.admits(pieces)
-	pl := rd.reader.start(ctx, &rd.buffers, pieces, rd.ahead, rd.room())
+	pl := rd.reader.start(ctx, &rd.buffers, pieces, rd.ahead, rd.room(), rd.reader.gapWithin(rd.times, pieces, rd.reader.cfg.GapBytes))
 	defer pl.close()
 	for pt := range pl.parts {
 		select {

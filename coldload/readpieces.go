@@ -26,7 +26,7 @@ func (rd *reading) collect(ctx context.Context, refs []catalog.Ref) ([]piece, er
 			wanted = append(wanted, &refs[i])
 		}
 	}
-	footers := rd.reader.loadFooters(ctx, wanted)
+	footers := rd.reader.loadFootersWith(ctx, wanted, rd.times.tailBytes)
 	var out []piece
 	for _, ref := range wanted {
 		ps, err := rd.piecesOf(ref, footers)

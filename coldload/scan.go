@@ -225,7 +225,7 @@ func (sc *scan) plan(ctx context.Context, row *catalog.ChainRow, border segment.
 		return st, fmt.Errorf("scan chain %s: %w", sc.chain, err)
 	}
 	var slots []catalog.SlotRow
-	if sc.only == nil && sc.times.covers(math.MinInt64, math.MaxInt64) { // refs have their stream and times; slots would have to be read
+	if sc.only == nil && !sc.times.bounded() { // refs have their stream and times; slots would have to be read
 		if slots, err = sc.slotsAt(ctx, row); err != nil {
 			return st, err
 		}

@@ -197,7 +197,7 @@ func (m *merge) start(ctx context.Context, w *wave) {
 			pieces = append(pieces, c.piece)
 		}
 	}
-	w.groups = coalesce(pieces, m.gapBytes(), m.maxFetchBytes(), math.MaxInt64)
+	w.groups = coalesce(pieces, m.reader.gapWithin(m.times, pieces, m.gapBytes()), m.maxFetchBytes(), math.MaxInt64)
 	m.fillGaps(w)
 	if m.spans != nil {
 		w.groups = splitAtGaps(w.groups, m.spans.GapBytes())

@@ -57,7 +57,7 @@ func (sc *scan) eachStream(ctx context.Context, f func(*catalog.Stream)) error {
 func (sc *scan) tailBytes(refs []*catalog.Ref) func(*catalog.Ref) int64 {
 	const shortTailBytes, guessedShare = 1 << 10, 16
 	if sc.spans == nil || sc.spans.GapBytes() != 0 {
-		return tailBytesOf
+		return sc.times.tailBytes
 	}
 	wantedBytes := map[string]int64{}
 	for _, ref := range refs {

@@ -49,8 +49,9 @@ func (b *Bundle) WriteTo(w io.Writer, opt BundleOptions) (*Footer, error) {
 	} else {
 		out.encoder = new(sectionEncoder)
 	}
+	out.encoder.now = opt.Sealed
 	if opt.Helper != nil {
-		out.helper, out.tryGo = new(sectionEncoder), opt.Helper.TryGo
+		out.helper, out.tryGo = &sectionEncoder{now: opt.Sealed}, opt.Helper.TryGo
 	}
 	for len(out.cutter.rest) > 0 {
 		if err := out.writeNext(); err != nil {

@@ -15,6 +15,7 @@ type encodedChunk struct {
 // sectionEncoder reads, verifies and compresses one section at a time. It reuses its buffers.
 type sectionEncoder struct {
 	reader sectionReader
+	now    int64          // for AgeClass
 	chunks []encodedChunk // the result of encode, valid until the next call of any method
 	pack   []byte         // the last chunk, compressed
 }
@@ -37,19 +38,42 @@ func (e *sectionEncoder) encode(b *Bundle, s section) error {
 		return err
 	}
 	for _, frames := range s.chunks {
-		if raw, err = e.encodeFrames(b, frames, raw); err != nil {
+		if raw, err = e.encodeByAge(b, frames, raw); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// encodeFrames encodes the frames at the front of raw, and returns the bytes after them. They become
-// one chunk, unless they compress much worse than expected.
-func (e *sectionEncoder) encodeFrames(b *Bundle, frames []uint32, raw []byte) (rest []byte, _ error) {
-	for n := len(frames); len(frames) > 0; {
+// encodeByAge encodes the frames at the front of raw, and returns the bytes after them.
+func (e *sectionEncoder) encodeByAge(b *Bundle, frames []uint32, raw []byte) (rest []byte, _ error) {
+	all := raw[headerBefore(frames):b.bytesOf(frames)]
+	meta, err := b.verify(frames, all)
+	if err != nil {
+		return nil, err
+	}
+	cuts := ageCuts(all, meta.Tally(), e.now, false)
+	if cuts == nil {
+		return e.encodeFrames(b, frames, raw, &meta)
+	}
+	for i, from := range cuts {
+		end := len(frames)
+		if i+1 < len(cuts) {
+			end = cuts[i+1].frame
+		}
+		if raw, err = e.encodeFrames(b, frames[from.frame:end], raw, nil); err != nil {
+			return nil, err
+		}
+	}
+	return raw, nil
+}
+
+// encodeFrames makes one chunk of the frames, unless they compress much worse than expected.
+// verified describes them, or is nil.
+func (e *sectionEncoder) encodeFrames(b *Bundle, frames []uint32, raw []byte, verified *Chunk) (rest []byte, _ error) {
+	for n := len(frames); len(frames) > 0; verified = nil {
 		size := b.bytesOf(frames[:n])
-		chunk, err := e.encodeChunk(b, frames[:n], raw[:size:size])
+		chunk, err := e.encodeChunk(b, frames[:n], raw[:size:size], verified)
 		if err != nil {
 			return nil, err
 		}
@@ -71,9 +95,11 @@ func (e *sectionEncoder) encodeFrames(b *Bundle, frames []uint32, raw []byte) (r
 	return raw, nil
 }
 
-func (e *sectionEncoder) encodeChunk(b *Bundle, frames []uint32, raw []byte) (encodedChunk, error) {
-	meta, err := b.verify(frames, raw[headerBefore(frames):])
-	if err != nil {
+func (e *sectionEncoder) encodeChunk(b *Bundle, frames []uint32, raw []byte, verified *Chunk) (_ encodedChunk, err error) {
+	var meta Chunk
+	if verified != nil {
+		meta = *verified
+	} else if meta, err = b.verify(frames, raw[headerBefore(frames):]); err != nil {
 		return encodedChunk{}, err
 	}
 	stored, err := encodeSlotChunk(&e.pack, &meta, raw)

@@ -18,6 +18,7 @@ type unit struct {
 	member   *member
 	items    []item
 	smallest int64 // see job.smallestChunk
+	now      int64 // for segment.AgeClass
 }
 
 // item is sources of one run that are joined and cut into chunks, or one moved as it is.
@@ -45,7 +46,7 @@ const cleanedGrowth = 2
 
 // units cuts a job into units, in the order of the output.
 func (m *mover) units(j *job) []unit {
-	out := make([]unit, 0, len(j.members))
+	out, now := make([]unit, 0, len(j.members)), m.Clock().UnixNano()
 	for _, mem := range j.members {
 		var items []item
 		for _, r := range mem.runs {
@@ -55,13 +56,13 @@ func (m *mover) units(j *job) []unit {
 			}
 			items = appendItems(items, r, min(max(m.cfg.WorkBytes, minItemBytes), segment.ChunkRawMax))
 		}
-		planSplices(mem, items, j.smallestChunk())
+		planSplices(mem, items, j.smallestChunk(), now)
 		if j.kind == segment.ObjPack {
-			out = append(out, unit{mem, items, j.smallestChunk()})
+			out = append(out, unit{mem, items, j.smallestChunk(), now})
 			continue
 		}
 		for i := range items {
-			out = append(out, unit{mem, items[i : i+1], j.smallestChunk()})
+			out = append(out, unit{mem, items[i : i+1], j.smallestChunk(), now})
 		}
 	}
 	return out
@@ -236,6 +237,9 @@ func (m *mover) encodeItem(ctx context.Context, u *unit, it *item) ([]piece, err
 			ref.below = p.below
 		}
 		if mem.dead == nil && it.to-it.from == 1 && p.stored != nil && !ref.oversized() && !ref.uncompared() { // nothing to join, nothing cut: as it is
+			if parts, err := m.splitByAge(u, it, chunkOf(&ref.Ref), p.raw); err != nil || parts != nil {
+				return parts, err
+			}
 			return m.splitInterleaved(piece{meta: chunkOf(&ref.Ref), stored: p.stored}, p.raw, u.smallest)
 		}
 		if ref.packed() {
@@ -260,6 +264,9 @@ func (m *mover) encodeItem(ctx context.Context, u *unit, it *item) ([]piece, err
 	}
 	if mem.dead != nil || first.Codec.HasGaps() { // see splitInterleaved
 		return split(meta, raw, ratio, segment.ChunkReadTarget)
+	}
+	if parts, err := m.splitByAge(u, it, meta, raw); err != nil || parts != nil {
+		return parts, err
 	}
 	if parts, err := m.splitLargeSources(meta, raw, it.sources(), u.smallest); err != nil || parts != nil {
 		return parts, err

@@ -37,13 +37,16 @@ type spliceTrial struct {
 }
 
 // planSplices gives a trial to each of a member's items whose sources can all move whole.
-func planSplices(mem *member, items []item, smallest int64) {
+func planSplices(mem *member, items []item, smallest, now int64) {
 	var trial *spliceTrial
 	planned := 0
 	for i := range items {
 		it := &items[i]
 		sources := it.sources()
 		if mem.dead != nil || len(sources) < 2 || it.rawBytes() < int64(len(sources))*minSplicedBytes {
+			continue
+		}
+		if differInAge(sources, now) { // see splitByAge
 			continue
 		}
 		most := spliceTarget(sources, smallest) * 3 / 2

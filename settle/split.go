@@ -1,6 +1,8 @@
 package settle
 
 import (
+	"slices"
+
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/segment"
 )
@@ -56,6 +58,44 @@ func (m *mover) split(whole segment.Chunk, raw []byte, ratio float64, smallest i
 		out = append(out, parts...)
 	}
 	return out, nil
+}
+
+// splitByAge is split for rows of very different ages, which it keeps apart for reads of the recent ones.
+// It returns nil for other rows, and for too few to be worth several chunks.
+func (m *mover) splitByAge(u *unit, it *item, whole segment.Chunk, raw []byte) (out []piece, _ error) {
+	var stored int64
+	for _, s := range it.sources() {
+		if s.packed() || s.Codec.HasGaps() {
+			return nil, nil
+		}
+		stored += s.Stored
+	}
+	if stored < 2*u.smallest {
+		return nil, nil
+	}
+	parts, err := segment.CutByAge(raw, whole.Tally(), u.now)
+	if err != nil {
+		return nil, err
+	}
+	for _, part := range parts {
+		t, err := segment.TallyFrames(part)
+		if err != nil {
+			return nil, err
+		}
+		whole.SetTally(t)
+		pieces, err := m.split(whole, part, float64(it.rawBytes())/float64(stored), u.smallest)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, pieces...)
+	}
+	return out, nil
+}
+
+// differInAge reports whether joining sources would make a read of recent rows download older ones.
+func differInAge(sources []source, now int64) bool {
+	class := segment.AgeClass(sources[0].MaxTime, now)
+	return slices.ContainsFunc(sources, func(s source) bool { return segment.AgeClass(s.MaxTime, now) != class })
 }
 
 // splitInterleaved cuts a chunk further if other streams' rows lie between its own. A scan that

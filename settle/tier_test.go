@@ -140,9 +140,10 @@ func must(t testing.TB, err error) {
 type write struct {
 	stream string
 	rows   int
-	size   int  // of a payload
-	noise  bool // does not compress
-	text   bool // a line of code; size does not matter
+	size   int                     // of a payload
+	noise  bool                    // does not compress
+	text   bool                    // a line of code; size does not matter
+	timeOf func(row int) time.Time // of such lines; nil is now
 }
 
 // slot seals, publishes and absorbs a segment of these appends.
@@ -202,6 +203,9 @@ func (x *tier) makeRows(w write) []segment.Row {
 	for i := range rows {
 		if w.text {
 			rows[i] = segment.Row{Seq: x.next, Time: x.clock.Now().UnixNano() + int64(i), Payload: x.line()}
+			if w.timeOf != nil {
+				rows[i].Time = w.timeOf(i).UnixNano()
+			}
 			x.next++
 			continue
 		}
