@@ -135,6 +135,14 @@ func runScenario(t *testing.T, script string) {
 	if strings.Contains(script, "openssl ") {
 		installed(t, "openssl")
 	}
+	if strings.Contains(script, "\notelcol ") {
+		installCollector(t, dir)
+	}
+	if strings.Contains(script, "import duckdb") {
+		if err := exec.CommandContext(t.Context(), "python3", "-c", "import duckdb, pandas").Run(); err != nil {
+			t.Skipf("python3 lacks a reader: %v; .ci/run shows what to install", err)
+		}
+	}
 	addresses := map[string]string{}
 	relocate := func(address string) string {
 		if addresses[address] == "" {
@@ -192,6 +200,14 @@ func installWeed(t *testing.T, dir, s3, filer string) {
 	}
 	_, filerPort, _ := strings.Cut(filer, ":")
 	writeScript(t, filepath.Join(dir, "weed"), fmt.Sprintf(`cd %q && exec %q "$@" %s -filer.port=%s`, dir, weed, strings.Join(ports, " "), filerPort))
+}
+
+// installCollector puts an otelcol in dir that does not serve its own metrics, whose port is fixed.
+func installCollector(t *testing.T, dir string) {
+	t.Helper()
+	config := filepath.Join(dir, "no-metrics.yaml")
+	stopOnError(t, os.WriteFile(config, []byte("service: {telemetry: {metrics: {level: none}}}\n"), 0o600))
+	writeScript(t, filepath.Join(dir, "otelcol"), fmt.Sprintf(`exec %q "$@" --config %q`, realstore.Tool(t, "collector"), config))
 }
 
 func writeScript(t *testing.T, path, command string) {
