@@ -111,7 +111,11 @@ func (a *rowCommands) runExport(cmd *cobra.Command, f *exportFlags) (err error) 
 		return err
 	}
 	ctx := cmd.Context()
-	defer a.limitMemory(exportHeap)()
+	heap := exportHeap
+	if f.options.PartitionBy != "" {
+		heap = partitionedHeap
+	}
+	defer a.limitMemory(heap)()
 	from, err := a.openExportOrigin(ctx, f)
 	if err != nil {
 		return err

@@ -19,6 +19,8 @@ const (
 	batchHeap memlimit.Heap = 160 << 20
 	// exportHeap is larger, because an export touches less of both.
 	exportHeap memlimit.Heap = 176 << 20
+	// partitionedHeap leaves room for the garbage of many short-lived writers, which outruns the collector.
+	partitionedHeap memlimit.Heap = 144 << 20
 	// bulkHeap leaves the rest of 400 MiB.
 	bulkHeap memlimit.Heap = 288 << 20
 )

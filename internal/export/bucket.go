@@ -16,11 +16,18 @@ const maxRecordBytes = 1 << 30
 type bucket struct {
 	store     *objstore.Store
 	partBytes int
+
+	// All uploads share these, so that two partitions take little more memory than one.
+	fullParts chan struct{} // one for each in flight
+	spare     chan []byte
 }
 
 func openBucket(driver objstore.Driver) (*bucket, error) {
 	store, err := objstore.New(driver, objstore.Config{})
-	return &bucket{store: store, partBytes: max(uploadPartBytes, int(driver.Capabilities().MinPart))}, err
+	return &bucket{
+		store: store, partBytes: max(uploadPartBytes, int(driver.Capabilities().MinPart)),
+		fullParts: make(chan struct{}, uploadConcurrency), spare: make(chan []byte, uploadConcurrency),
+	}, err
 }
 
 func (b *bucket) Name() string { return b.store.Name() }

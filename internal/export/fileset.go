@@ -21,7 +21,7 @@ const (
 	// maxFileFactor is how far one partition's file may exceed Options.FileBytes while the others are small.
 	maxFileFactor = 8
 	// writersBytes bounds the writers of spilled partitions, each of which takes at least minWriterBytes.
-	writersBytes   = 64 << 20
+	writersBytes   = 48 << 20
 	minWriterBytes = 6 << 20
 )
 

@@ -21,7 +21,8 @@ import (
 const checkpointName = stateDir + "part-0001-of-0001.checkpoint"
 
 func TestKillAtEveryStep(t *testing.T) {
-	onEachLayout(t, func(_ *testing.T, newSite func() *site) {
+	t.Parallel()
+	sweep := func(_ *testing.T, newSite func() *site) {
 		for step, reached := 1, true; reached; step++ {
 			s := newSite()
 			reached = s.killAt(step)
@@ -29,7 +30,22 @@ func TestKillAtEveryStep(t *testing.T) {
 			s.export(5, nil)
 			s.wantExactly(5)
 		}
-	})
+	}
+	onEachLayout(t, sweep)
+	asTable(t, "table in a directory", inDirectory, sweep)
+}
+
+func TestKilledPartsShareTheirFolders(t *testing.T) {
+	for step, reached := 1, true; reached; step++ {
+		first := inBucket(t)
+		first.by, first.part = ByDay, 1
+		second := &site{T: t, to: first.to, by: ByDay, part: 2}
+		reached = first.killAt(step)
+		second.killAt(step)
+		first.export(5, nil)
+		second.export(5, nil)
+		first.wantExactly(5)
+	}
 }
 
 func TestEveryRequestFails(t *testing.T) {

@@ -36,7 +36,7 @@ func (s *counter) Read(_ context.Context, q exportsource.Query, c *exportsource.
 	err := h.Lost(s.losses)
 	for seq := 1; err == nil && seq <= s.rows; seq++ {
 		row := &exportsource.Row{Stream: "s", Pos: segment.Pos{Epoch: 1, Seq: segment.Seq(seq)}, Time: int64(seq%3-1) * day, Payload: fmt.Appendf(nil, `{"n":%d}`, seq)}
-		if !c.Includes(row) {
+		if seq%q.Parts == q.Part-1 && !c.Includes(row) {
 			err = errors.Join(json.Unmarshal(fmt.Appendf(nil, `{"chains":[{"epoch":1,"next":%d,"listed":%d}]}`, seq+1, s.rows+1), c), h.Deliver(row))
 		}
 	}
@@ -61,12 +61,17 @@ type site struct {
 	moved []int
 	// by also adds a column, and doubles the rows, so that a commit has several files and a spill.
 	by Partitioning
+	// part, if set, is one of two.
+	part int
 }
 
 func (s *site) options() Options {
 	o := twoRowsPerFile()
 	if s.by != "" {
 		o.PartitionBy, o.Columns = s.by, []Column{{Path: "n", Type: Int64Column, Name: "n"}}
+	}
+	if s.part > 0 {
+		o.Part, o.Parts = s.part, 2
 	}
 	return o
 }
@@ -80,19 +85,37 @@ func (s *site) scaled(rows int) int {
 
 func (s *site) source(rows int) *counter { return &counter{rows: s.scaled(rows)} }
 
-// onEachLayout is onEachKind, without and with partitions and columns.
-func onEachLayout(t *testing.T, test func(t *testing.T, newSite func() *site)) {
-	for name, by := range map[string]Partitioning{"plain": "", "table": ByDay} {
-		t.Run(name, func(t *testing.T) {
-			onEachKind(t, func(t *testing.T, newSite func() *site) {
-				test(t, func() *site {
-					s := newSite()
-					s.by = by
-					return s
-				})
-			})
+// newSiteFunc returns an empty destination.
+type newSiteFunc func(*testing.T) *site
+
+func inDirectory(t *testing.T) *site {
+	to, err := openPath(t.TempDir())
+	wantErr(t, err, nil)
+	return &site{T: t, to: to}
+}
+
+func inBucket(t *testing.T) *site {
+	to, err := openBucket(newMemory())
+	wantErr(t, err, nil)
+	to.partBytes = 200
+	return &site{T: t, to: to}
+}
+
+// asTable runs a test with partitions and columns. In a directory, such a sweep waits for thousands of syncs.
+func asTable(t *testing.T, name string, kind newSiteFunc, test func(t *testing.T, newSite func() *site)) {
+	t.Run(name, func(t *testing.T) {
+		test(t, func() *site {
+			s := kind(t)
+			s.by = ByDay
+			return s
 		})
-	}
+	})
+}
+
+// onEachLayout is onEachKind, and also runs the test with a table in a bucket.
+func onEachLayout(t *testing.T, test func(t *testing.T, newSite func() *site)) {
+	onEachKind(t, test)
+	asTable(t, "table in a bucket", inBucket, test)
 }
 
 func newMemory() *memstore.Driver {
@@ -101,21 +124,8 @@ func newMemory() *memstore.Driver {
 }
 
 func onEachKind(t *testing.T, test func(t *testing.T, newSite func() *site)) {
-	t.Run("directory", func(t *testing.T) {
-		test(t, func() *site {
-			to, err := openPath(t.TempDir())
-			wantErr(t, err, nil)
-			return &site{T: t, to: to}
-		})
-	})
-	t.Run("bucket", func(t *testing.T) {
-		test(t, func() *site {
-			to, err := openBucket(newMemory())
-			wantErr(t, err, nil)
-			to.partBytes = 200
-			return &site{T: t, to: to}
-		})
-	})
+	t.Run("directory", func(t *testing.T) { test(t, func() *site { return inDirectory(t) }) })
+	t.Run("bucket", func(t *testing.T) { test(t, func() *site { return inBucket(t) }) })
 }
 
 func (s *site) export(rows int, want error) Report {

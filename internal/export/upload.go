@@ -12,7 +12,7 @@ import (
 	"github.com/strandline/strandline/objstore"
 )
 
-// An upload holds at most 30 MiB: the parts in flight, and the one that is being filled.
+// The parts in flight take at most 24 MiB, and each upload fills another one.
 const (
 	uploadPartBytes   = 6 << 20
 	uploadConcurrency = 4
@@ -29,11 +29,10 @@ type upload struct {
 	sending *errgroup.Group
 	parts   []*uploadPart // each belongs to its goroutine until sending has ended
 	buffer  []byte
-	spare   chan []byte
 }
 
 func (b *bucket) stage(ctx context.Context, name string) (stagingWriter, error) {
-	u := &upload{bucket: b, name: name, spare: make(chan []byte, uploadConcurrency+1)}
+	u := &upload{bucket: b, name: name}
 	err := retry(ctx, func(ctx context.Context) (err error) {
 		u.id, err = b.store.Driver().CreateUpload(ctx, name, nil)
 		return err
@@ -42,7 +41,6 @@ func (b *bucket) stage(ctx context.Context, name string) (stagingWriter, error) 
 		return nil, err
 	}
 	u.sending, u.ctx = errgroup.WithContext(ctx)
-	u.sending.SetLimit(uploadConcurrency)
 	return u, nil
 }
 
@@ -69,7 +67,7 @@ func (u *upload) Write(p []byte) (written int, _ error) {
 
 func (u *upload) emptyBuffer() []byte {
 	select {
-	case buffer := <-u.spare:
+	case buffer := <-u.bucket.spare:
 		return buffer[:0]
 	default:
 		return make([]byte, 0, u.bucket.partBytes)
@@ -80,7 +78,14 @@ func (u *upload) sendBuffer() {
 	body, part := u.buffer, &uploadPart{Size: int64(len(u.buffer))}
 	u.buffer, u.parts = nil, append(u.parts, part)
 	number := len(u.parts)
+	full := len(body) == u.bucket.partBytes
+	if full {
+		u.bucket.fullParts <- struct{}{}
+	}
 	u.sending.Go(func() error {
+		if full {
+			defer func() { <-u.bucket.fullParts }()
+		}
 		attempts := 0
 		err := retry(u.ctx, func(ctx context.Context) error {
 			attempts++
@@ -91,10 +96,16 @@ func (u *upload) sendBuffer() {
 			part.ETag = sent.ETag
 			return err
 		})
-		if err == nil && attempts == 1 { // a failed attempt's connection may still be reading the body
-			u.spare <- body
+		if err != nil {
+			return err
 		}
-		return err
+		if full && attempts == 1 { // a failed attempt's connection may still be reading the body
+			select {
+			case u.bucket.spare <- body:
+			default:
+			}
+		}
+		return nil
 	})
 }
 
