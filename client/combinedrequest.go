@@ -118,7 +118,7 @@ func (r *combinedRequest) newAppend(calls []*queuedCall) *pendingAppend {
 	a.appender = Appender{client: b.client, stream: call.stream, options: *o, producer: o.Producer, sequence: o.Sequence}
 	a.to, a.index, a.calls = &a.appender, n, calls
 	if o.needsProducer() {
-		a.expected = b.client.producers.lend(a.to, b.watchesForLoss)
+		a.expected, a.pooled = b.client.producers.lend(a.to, b.watchesForLoss), true
 	}
 	return &a.pendingAppend
 }

@@ -21,6 +21,7 @@ type pendingAppend struct {
 	refusal   *Problem // of this append alone, in the last attempt
 	uncertain bool     // an attempt may have stored the rows
 
+	pooled      bool // its producer is from the pool
 	later       bool // the attempt asks to be confirmed later
 	unconfirmed bool // the result is not acknowledged yet
 

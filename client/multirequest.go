@@ -10,11 +10,16 @@ import (
 
 const multiPath = "/v1/rows"
 
+// uniqueHeader promises that no sequence of the request is ever used for other rows. The server then stores no
+// digests, which would take a tenth of the log for small rows.
+const uniqueHeader = "Strandline-Unique-Sequences"
+
 // encodeAppends gives a multi-stream request its query and body.
 func (c *Client) encodeAppends(q *call, appends []*pendingAppend) error {
 	var size bodySize
+	allPooled := true
 	for _, p := range appends {
-		size = size.plus(p.size())
+		size, allPooled = size.plus(p.size()), allPooled && p.pooled
 	}
 	b, err := c.body.encoded(c.compressFrom(), c.plain.Load(), func(dst []byte) (kind string, _ []byte) {
 		dst = slices.Grow(dst, size.bytes())
@@ -30,6 +35,9 @@ func (c *Client) encodeAppends(q *call, appends []*pendingAppend) error {
 	q.query = url.Values{}
 	q.setRows(b, appends[0].to.options.Ack)
 	q.header.Set("Accept", acceptResults)
+	if allPooled {
+		q.header.Set(uniqueHeader, "true")
+	}
 	if appends[0].later {
 		q.query.Set("confirm", "later")
 	}

@@ -22,6 +22,9 @@ import (
 
 const maxAppends = broker.MaxAppends
 
+// uniqueHeader sets broker.Append.Unique. It is a header so that an older server ignores it.
+const uniqueHeader = "Strandline-Unique-Sequences"
+
 var errTooManyStreams = fmt.Errorf("%w: a request holds at most %d streams; send several requests", errTooManyRows, maxAppends)
 
 // parsedAppends is the body of a request.
@@ -207,7 +210,7 @@ func (s *server) runAppends(w http.ResponseWriter, r *http.Request, q url.Values
 	if err != nil {
 		return parsedAppends{}, nil, err
 	}
-	events := q.Has("key_field")
+	events, unique := q.Has("key_field"), headerValue(r.Header, uniqueHeader) == "true"
 	for i := range parsed.appends {
 		a := &parsed.appends[i]
 		if events { // a forbidden name stores nothing, like an invalid one
@@ -216,6 +219,7 @@ func (s *server) runAppends(w http.ResponseWriter, r *http.Request, q url.Values
 			}
 		}
 		a.Ack, a.Key, a.Request, a.ConfirmLater = common.Ack, common.Key, common.Request, common.ConfirmLater
+		a.Unique = unique
 	}
 	noteAssumedUTC(w, parsed.assumedUTC)
 	results, err := session.AppendWide(r.Context(), parsed.appends)

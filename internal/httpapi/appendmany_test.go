@@ -202,3 +202,31 @@ func TestAppendManyIsCompactOnlyOnRequestAndSuccess(t *testing.T) {
 		t.Errorf("a partial failure got %d: %s", w.Code, w.Body)
 	}
 }
+
+func TestUniqueSequencesSaveTheDigestsAndStayRepeatable(t *testing.T) {
+	s := newSite(t, 1)
+	post := func(unique, row string) (status int, repeated bool) {
+		body := `{"stream":"a","rows":1,"producer":"p","sequence":1}` + "\n" + row
+		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/v1/rows", strings.NewReader(body))
+		r.Header.Set(uniqueHeader, unique)
+		s.serveWriter(w, r)
+		return w.Code, strings.Contains(w.Body.String(), `"repeated":true`)
+	}
+	for _, step := range []struct {
+		unique, row string
+		status      int
+		repeated    bool
+	}{
+		{"true", "x", http.StatusOK, false},
+		{"true", "not compared", http.StatusOK, true},
+		{"", "x", http.StatusOK, true}, // compared with the stored row
+		{"", "y", http.StatusConflict, false},
+	} {
+		if status, repeated := post(step.unique, step.row); status != step.status || repeated != step.repeated {
+			t.Errorf("%+v: got status %d, repeated %t", step, status, repeated)
+		}
+	}
+	if n := s.storedRows(); n != 1 {
+		t.Errorf("%d rows are stored", n)
+	}
+}

@@ -206,6 +206,10 @@ paths:
           in: header
           description: Applies to each stream's append, so that the request can be retried. Cannot be combined with producers.
           schema: {type: string, minLength: 1, maxLength: 200}
+        - name: Strandline-Unique-Sequences
+          in: header
+          description: Promises that no producer's sequence in this request is ever used for other rows. The writer then stores no digests, and takes any append with the same sequence and number of rows for a retry.
+          schema: {type: string, enum: ["true"]}
         - name: Content-Encoding
           in: header
           schema: {type: string}

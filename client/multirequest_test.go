@@ -41,3 +41,15 @@ func TestCompactResponseMustMatchTheAppends(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyPooledProducersPromiseUniqueSequences(t *testing.T) {
+	t.Parallel()
+	c := (&hosts{}).client(t, Config{Encoding: Identity})
+	for producer, want := range map[string]string{"": "true", "the caller's": ""} {
+		r, q := combinedRequest{combiner: c.combiner}, &call{}
+		appends := r.groupByStream([]*queuedCall{{stream: "a"}, {stream: "b", options: AppendOptions{Producer: producer}}})
+		if err := c.encodeAppends(q, appends); err != nil || q.header.Get(uniqueHeader) != want {
+			t.Errorf("producer %q: got %q, %v", producer, q.header.Get(uniqueHeader), err)
+		}
+	}
+}
