@@ -75,34 +75,38 @@ func (f *frames) add(e frameAt) {
 // chain leads through the frames of one stream, from the newest back. every makes it
 // a list of short chains: the ends of each chainStep frames, the last few left out.
 type chain struct {
-	last  uint32 // number of its newest frame
-	n     uint32
+	chainEnd
 	every []uint32
 }
 
-func (c *chain) add(number uint32) {
-	c.last = number
-	if c.n++; c.n%chainStep == 0 {
-		c.every = append(c.every, number)
-	}
+type chainEnd struct {
+	last uint32 // number of its newest frame
+	n    uint32
 }
 
 // frameTable is the index of one segment: its frames, and each of its streams once.
 type frameTable struct {
 	frames
-	numbers map[string]uint32 // of streams
-	names   []string          // by number; never changed once there
-	chains  []chain           // by number
+	streams streamNumbers
+	chains  []chainEnd          // by number
+	every   map[uint32][]uint32 // chain.every by number, for the streams that have one
 }
 
-func newFrameTable() *frameTable { return &frameTable{numbers: make(map[string]uint32)} }
+func newFrameTable() *frameTable { return &frameTable{every: map[uint32][]uint32{}} }
 
 // addStream numbers a stream that is not in the table yet.
 func (t *frameTable) addStream(stream string) uint32 {
-	number := uint32(len(t.names)) //nolint:gosec // frames, and so streams, fit 32 bits
-	t.numbers[stream] = number
-	t.names, t.chains = append(t.names, stream), append(t.chains, chain{})
-	return number
+	t.chains = append(t.chains, chainEnd{})
+	return t.streams.add(stream)
+}
+
+// chainOf returns the zero chain for a stream that is not in the table.
+func (t *frameTable) chainOf(stream string) chain {
+	number, known := t.streams.number(stream)
+	if !known {
+		return chain{}
+	}
+	return chain{t.chains[number], t.every[number]}
 }
 
 // addFrame appends a frame of the stream with that number.
@@ -115,7 +119,10 @@ func (t *frameTable) addFrame(number uint32, first segment.Seq, off uint32) {
 	if c.n > 0 {
 		e.prev = c.last + 1
 	}
-	c.add(uint32(t.n)) //nolint:gosec // a segment of 2 GiB has fewer frames
+	c.last = uint32(t.n) //nolint:gosec // a segment of 2 GiB has fewer frames
+	if c.n++; c.n%chainStep == 0 {
+		t.every[number] = append(t.every[number], c.last)
+	}
 	t.frames.add(e)
 }
 
@@ -124,7 +131,7 @@ type view struct {
 	id         segment.ID
 	base, next segment.Seq // rows from base to before next
 	frames     frames
-	names      []string
+	names      streamNames
 	chain      chain // of the stream that was asked for; n is 0 if it is not here
 }
 
@@ -147,7 +154,7 @@ func (v *view) maxBytes(i int) int64 {
 	return 0
 }
 
-func (v *view) stream(i int) string { return v.names[v.frames.at(i).stream] }
+func (v *view) stream(i int) string { return v.names.name(v.frames.at(i).stream) }
 
 // all are the frames with rows of [from, to], in order.
 func (v *view) all(from, to segment.Seq) iter.Seq[int] {

@@ -27,7 +27,7 @@ func TestFrames(t *testing.T) {
 			all = append(all, f)
 			next = f.last + 1
 		}
-		v := view{id: 1, base: base, next: next, frames: table.frames, names: table.names}
+		v := view{id: 1, base: base, next: next, frames: table.frames, names: table.streams.streamNames}
 		for range 200 {
 			stream := fmt.Sprint("s", rng.IntN(streams+1))
 			from := base - 5 + segment.Seq(rng.IntN(int(next-base)+10))
@@ -42,10 +42,7 @@ func TestFrames(t *testing.T) {
 					ofStream = append(ofStream, i)
 				}
 			}
-			v.chain = chain{}
-			if n, ok := table.numbers[stream]; ok {
-				v.chain = table.chains[n]
-			}
+			v.chain = table.chainOf(stream)
 			if got := slices.Collect(v.ofStream(from, to)); !slices.Equal(got, ofStream) {
 				t.Fatalf("seed %d: frames of %s in [%d, %d]: %v, want %v", seed, stream, from, to, got, ofStream)
 			}
@@ -69,7 +66,7 @@ func BenchmarkFramesSeek(b *testing.B) {
 	for i := range uint32(n) {
 		table.add("s", i, 24+100*i)
 	}
-	v := view{id: 1, base: 1, next: n + 1, frames: table.frames, names: table.names, chain: table.chains[0]}
+	v := view{id: 1, base: 1, next: n + 1, frames: table.frames, names: table.streams.streamNames, chain: table.chainOf(table.streams.name(0))}
 	rng := rand.New(rand.NewPCG(1, 1))
 	for b.Loop() {
 		from := segment.Seq(1 + rng.IntN(n))
@@ -99,7 +96,7 @@ func TestViewsStay(t *testing.T) {
 	for i := range uint32(3 * blockFrames) {
 		table.add([]string{"a", "b"}[i%2], i, 24+100*i)
 		if i%97 == 0 {
-			v := view{id: 1, base: 1, next: segment.Seq(i) + 2, frames: table.frames, names: table.names, chain: table.chains[0]}
+			v := view{id: 1, base: 1, next: segment.Seq(i) + 2, frames: table.frames, names: table.streams.streamNames, chain: table.chainOf(table.streams.name(0))}
 			views = append(views, v)
 			go func() { done <- check(v) }()
 		}
@@ -117,7 +114,7 @@ func TestViewsStay(t *testing.T) {
 
 // add appends a frame of a stream that may be new.
 func (t *frameTable) add(stream string, first, off uint32) {
-	number, known := t.numbers[stream]
+	number, known := t.streams.number(stream)
 	if !known {
 		number = t.addStream(stream)
 	}

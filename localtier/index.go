@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"sort"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -145,7 +144,7 @@ func (x *index) settle() (streams int) {
 	}
 	x.setEnd(x.end)
 	if n := len(x.segs); n > 0 && x.segs[n-1].table != nil {
-		return len(x.segs[n-1].table.names)
+		return x.segs[n-1].table.streams.len()
 	}
 	return 0
 }
@@ -169,9 +168,9 @@ func (x *index) add(f *pendingFrame, end wal.Offset) {
 	if t := seg.table; t == nil || (t.n > 0 && f.first <= seg.base+t.firstOf(t.n-1)) {
 		return // it stood here at the start: whoever reads or read it through finds the frame
 	}
-	number, known := seg.table.numbers[f.stream]
+	number, known := seg.table.streams.number(f.stream)
 	if !known {
-		number = seg.table.addStream(strings.Clone(f.stream)) // not the request that it may be a part of
+		number = seg.table.addStream(f.stream)
 	}
 	//nolint:gosec // offsets of a segment fit 32 bits
 	seg.table.addFrame(number, f.first-seg.base, uint32(end.Byte-f.bytes-segment.FrameHeaderBytes))
@@ -231,10 +230,8 @@ func (x *index) find(seq segment.Seq, stream string, h *hold) (seg *segmentIndex
 	if seg.table == nil {
 		return seg, v
 	}
-	v = view{id: seg.id, base: seg.base, next: seg.next, frames: seg.table.frames, names: seg.table.names}
-	if number, ok := seg.table.numbers[stream]; ok {
-		v.chain = seg.table.chains[number]
-	}
+	v = view{id: seg.id, base: seg.base, next: seg.next, frames: seg.table.frames, names: seg.table.streams.streamNames}
+	v.chain = seg.table.chainOf(stream)
 	return seg, v
 }
 
@@ -265,6 +262,16 @@ func (x *index) stands(id segment.ID) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return x.byID(id) != nil
+}
+
+// streamsIn counts a segment's streams, or returns 0 if it has no table.
+func (x *index) streamsIn(id segment.ID) int {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if seg := x.byID(id); seg != nil && seg.table != nil {
+		return seg.table.streams.len()
+	}
+	return 0
 }
 
 // byID finds a segment; mu is held.

@@ -46,10 +46,7 @@ func TestIndexMemory(t *testing.T) {
 		fillIndex(x, streams)
 		all := heap()
 		for _, seg := range x.segs {
-			seg.table.blocks = nil
-			for i := range seg.table.chains {
-				seg.table.chains[i].every = nil
-			}
+			seg.table.blocks, seg.table.every = nil, nil
 		}
 		names := heap()
 		perRow, perName := float64(all-names)/1e6, float64(names-before)/float64(streams*len(x.segs))
@@ -59,7 +56,7 @@ func TestIndexMemory(t *testing.T) {
 		if perRow > 24 {
 			t.Errorf("%d streams: %.1f bytes a row, at most 24", streams, perRow)
 		}
-		if streams > 1 && perName > 200 {
+		if streams > 1 && perName > 64 {
 			t.Errorf("%d streams: %.0f bytes a stream and segment besides", streams, perName)
 		}
 		t.Logf("%d streams: %.2f bytes a row, and %.0f bytes a stream and segment for its name", streams, perRow, perName)

@@ -96,10 +96,10 @@ func streamOfBatch(frame *segment.Frame) []byte {
 // counts from the segment's base.
 func (t *frameTable) addScanned(frame *segment.Frame, first segment.Seq) string {
 	name := streamOfBatch(frame)
-	number, known := t.numbers[string(name)]
+	number, known := t.streams.numberOfBytes(name)
 	if !known {
 		number = t.addStream(string(name))
 	}
 	t.addFrame(number, first, uint32(frame.Offset)) //nolint:gosec // offsets of a segment fit 32 bits
-	return t.names[number]
+	return t.streams.name(number)
 }

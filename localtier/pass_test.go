@@ -44,7 +44,7 @@ func TestPassReadsOnce(t *testing.T) {
 			t.Errorf("segment %d was opened %d times", seg.id, o.n[seg.id])
 		}
 		want, next, err := tableOf(t.Context(), ro.log, seg.id, seg.base)
-		if err != nil || next != seg.next || !reflect.DeepEqual(want, seg.table) {
+		if err != nil || next != seg.next || !sameFrameTable(seg.table, want) {
 			t.Errorf("segment %d: table %+v to %d, %+v to %d wanted; %v", seg.id, seg.table, seg.next, want, next, err)
 		}
 	}
@@ -165,4 +165,12 @@ func TestAppendPoisoned(t *testing.T) {
 		}
 	}
 	abandon(t, a)
+}
+
+// sameFrameTable ignores the hash tables, which have random seeds.
+func sameFrameTable(a, b *frameTable) bool {
+	content := func(t *frameTable) frameTable {
+		return frameTable{frames: t.frames, streams: streamNumbers{streamNames: t.streams.streamNames}, chains: t.chains, every: t.every}
+	}
+	return a != nil && reflect.DeepEqual(content(a), content(b))
 }

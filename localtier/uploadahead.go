@@ -21,6 +21,8 @@ const (
 	publishingUnit = 128 << 20
 	// maxUploadCost is the part buffers of one upload, however large its segment is.
 	maxUploadCost = 80 << 20
+	// streamUploadCost is what each stream adds to a large upload: its chunk, its ref, and the garbage of both.
+	streamUploadCost = 2 << 10
 	// Segments up to smallSlot have their own budget, so that shared acknowledgements do
 	// not wait for another shard's backlog. At minUploadCost each, 128 are in flight.
 	smallSlot     = 1 << 20
@@ -98,11 +100,11 @@ func (h flushHelper) awaitTurn(ctx context.Context, id segment.ID) (done func())
 	return func() { h.cores.Release(1) }
 }
 
-func (b uploadBudget) of(seg wal.SealedSegment) (pool *semaphore.Weighted, cost int64) {
+func (b uploadBudget) of(seg wal.SealedSegment, streams int) (pool *semaphore.Weighted, cost int64) {
 	if seg.Bytes <= smallSlot {
 		return b.small, max(seg.Bytes, minUploadCost)
 	}
-	return b.large, min(seg.Bytes, maxUploadCost)
+	return b.large, min(min(seg.Bytes, maxUploadCost)+int64(streams)*streamUploadCost, publishingUnit)
 }
 
 // uploadTurn orders an upload among those of its shard. The zero value never waits.
@@ -140,9 +142,10 @@ func (p *progress) nextChange() <-chan struct{} {
 
 // uploadPipeline overlaps the uploads of a shard's segments. It has no lock, because only the publisher calls it.
 type uploadPipeline struct {
-	queue  sealedQueue
-	budget *uploadBudget
-	build  func(ctx context.Context, seg wal.SealedSegment, at segment.ID, turn uploadTurn) (absorb.Standing, error)
+	queue   sealedQueue
+	budget  *uploadBudget
+	streams func(segment.ID) int // of a segment; 0 if that is not known
+	build   func(ctx context.Context, seg wal.SealedSegment, at segment.ID, turn uploadTurn) (absorb.Standing, error)
 
 	early   []*earlyUpload              // in order
 	sending [maxSending]<-chan struct{} // of the latest uploads; closed once their parts are sent
@@ -202,7 +205,7 @@ func (p *uploadPipeline) upload(ctx context.Context, seg wal.SealedSegment, at s
 	}
 	// Waiting for budget while early uploads hold some could deadlock.
 	p.cancelEarly()
-	pool, cost := p.budget.of(seg)
+	pool, cost := p.budget.of(seg, p.streams(seg.ID))
 	if err := pool.Acquire(ctx, cost); err != nil {
 		return absorb.Standing{}, err
 	}
@@ -244,7 +247,7 @@ func (p *uploadPipeline) uploadAhead(ctx context.Context, at segment.ID) {
 	queued := p.queue.firstSealed(1 + maxAhead)
 	for i := 1 + len(p.early); i < len(queued); i++ {
 		seg := queued[i]
-		pool, cost := p.budget.of(seg)
+		pool, cost := p.budget.of(seg, p.streams(seg.ID))
 		if seg.Bytes <= smallSlot || !pool.TryAcquire(cost) {
 			return
 		}

@@ -23,6 +23,10 @@ const (
 	partitionedHeap memlimit.Heap = 144 << 20
 	// bulkHeap leaves the rest of 400 MiB.
 	bulkHeap memlimit.Heap = 288 << 20
+
+	// writerSQLiteCache takes 40 MiB with the readers' caches and the driver's overhead. The default
+	// takes 320 MiB, and a writer with many streams soon fills it. Its uploads need that memory.
+	writerSQLiteCache = 16 << 20
 )
 
 // applyContainerLimit does nothing if GOMEMLIMIT is set or no cgroup limit can be read.

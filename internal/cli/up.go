@@ -78,6 +78,7 @@ func (a *serverCommands) upUntil(ctx context.Context, u *upFlags, log *slog.Logg
 	}
 	u.proving.on(&u.owner.backend, log, false)
 	u.owner.backend.cache.log, u.owner.backend.patient = log, true
+	u.owner.backend.sqliteCacheBytes = writerSQLiteCache
 	t, err := u.owner.backend.open(ctx, a.app, node.ModeCreate)
 	if err != nil {
 		return err

@@ -180,6 +180,7 @@ func (a *serverCommands) writerUntil(ctx context.Context, w *writerFlags, log *s
 	}
 	w.proving.on(&w.owner.backend, log, false)
 	w.owner.backend.cache.log, w.owner.backend.patient = log, true
+	w.owner.backend.sqliteCacheBytes = writerSQLiteCache
 	t, err := w.owner.backend.open(ctx, a.app, node.ModeCreate)
 	if err != nil {
 		return err
