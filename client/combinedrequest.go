@@ -21,8 +21,25 @@ type combinedRequest struct {
 	cancel   context.CancelFunc
 	callers  int // that still wait; guarded by combiner.mu
 
-	appends []*combinedAppend
+	unfinished []*queuedCall // nil for each finished one; likewise
+
+	*requestMemory
 	singles sync.WaitGroup
+}
+
+// requestMemory is reused by later requests. Unlike a queuedCall, no caller's goroutine touches it.
+type requestMemory struct {
+	appends  []combinedAppend
+	byStream map[string]int // index in appends
+}
+
+var requestMemories = sync.Pool{New: func() any { return &requestMemory{byStream: map[string]int{}} }}
+
+func (m *requestMemory) release() {
+	clear(m.appends)
+	clear(m.byStream)
+	m.appends = m.appends[:0]
+	requestMemories.Put(m)
 }
 
 // combinedAppend is one stream's append, which has the rows of one or more calls in order.
@@ -37,8 +54,9 @@ type combinedAppend struct {
 func (b *combiner) startRequest(t turn, calls []*queuedCall) {
 	r := &combinedRequest{combiner: b, key: &t.lane.key, endTurn: sync.OnceFunc(func() { b.endTurn(t) }), callers: len(calls)}
 	r.ctx, r.cancel = context.WithCancel(contextOf(calls))
-	for _, call := range calls {
-		call.request = r
+	r.unfinished, b.requests[r] = slices.Clone(calls), true
+	for i, call := range calls {
+		call.request, call.slot = r, i
 	}
 	d := delivery{client: b.client, progress: r}
 	if r.key.server != "" {
@@ -53,6 +71,7 @@ func (b *combiner) startRequest(t turn, calls []*queuedCall) {
 			_ = d.run(r.ctx, appends) // ended has reported every error
 		}
 		r.singles.Wait()
+		r.release()
 		// The callers that were just woken may append again, and can then join the next request.
 		runtime.Gosched()
 	})
@@ -83,14 +102,16 @@ func (c untilLastCaller) Deadline() (time.Time, bool) { return c.deadline, true 
 
 func (r *combinedRequest) removeCaller() {
 	if r.callers--; r.callers == 0 {
+		delete(r.combiner.requests, r)
 		r.cancel()
 	}
 }
 
 // groupByStream makes one append per stream, because a request may name a stream only once.
 func (r *combinedRequest) groupByStream(calls []*queuedCall) []*pendingAppend {
-	r.appends = make([]*combinedAppend, 0, len(calls))
-	appends, byStream := make([]*pendingAppend, 0, len(calls)), make(map[string]int, len(calls))
+	r.requestMemory = requestMemories.Get().(*requestMemory)
+	r.appends = slices.Grow(r.appends, len(calls)) // so that they never move
+	appends, byStream := make([]*pendingAppend, 0, len(calls)), r.byStream
 	for i, call := range calls {
 		n, seen := byStream[call.stream]
 		switch {
@@ -113,8 +134,8 @@ func (call *queuedCall) mergeable() bool {
 
 func (r *combinedRequest) newAppend(calls []*queuedCall) *pendingAppend {
 	b, call, n := r.combiner, calls[0], len(r.appends)
-	a, o := &call.append, &call.options
-	r.appends = append(r.appends, a)
+	r.appends = r.appends[:n+1]
+	a, o := &r.appends[n], &call.options
 	a.appender = Appender{client: b.client, stream: call.stream, options: *o, producer: o.Producer, sequence: o.Sequence}
 	a.to, a.index, a.calls = &a.appender, n, calls
 	if o.needsProducer() {
@@ -130,7 +151,7 @@ func (r *combinedRequest) attempting(appends []*pendingAppend) []*pendingAppend 
 	defer r.combiner.mu.Unlock()
 	waits := func(call *queuedCall) bool { return !call.left }
 	return slices.DeleteFunc(appends, func(p *pendingAppend) bool {
-		a := r.appends[p.index]
+		a := &r.appends[p.index]
 		if !slices.ContainsFunc(a.calls, waits) {
 			return true
 		}
@@ -176,7 +197,7 @@ func (r *combinedRequest) retrying(appends []*pendingAppend, reason error) {
 func (r *combinedRequest) ended(appends []*pendingAppend, err error) {
 	finished := make([]*queuedCall, 0, len(appends))
 	for _, p := range appends {
-		a := r.appends[p.index]
+		a := &r.appends[p.index]
 		switch {
 		case err != nil:
 			a.fail(err)
@@ -257,7 +278,9 @@ func (a *combinedAppend) report(err error) {
 func (r *combinedRequest) wake(calls []*queuedCall) {
 	r.combiner.mu.Lock()
 	for _, call := range calls {
-		if call.finished = true; !call.left {
+		r.combiner.unwatch(call)
+		call.finished, r.unfinished[call.slot] = true, nil
+		if !call.left {
 			r.removeCaller()
 		}
 	}

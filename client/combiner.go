@@ -26,14 +26,19 @@ type combiner struct {
 	spare   sync.Pool      // *queuedCall
 	running sync.WaitGroup // the goroutines of requests
 
-	mu     sync.Mutex
-	lanes  map[laneKey]*lane
-	recent *lane                 // one of lanes, or nil
-	quick  map[shardLevel]string // the servers of shards that share requests
+	mu       sync.Mutex
+	lanes    map[laneKey]*lane
+	recent   *lane                     // one of lanes, or nil
+	quick    map[shardLevel]string     // the servers of shards that share requests
+	requests map[*combinedRequest]bool // that have callers
+	shared   sharedContext
 }
 
 func newCombiner(c *Client, limits BatcherConfig) *combiner {
-	return &combiner{client: c, limits: limits, aloneUpTo: fewCalls, lanes: map[laneKey]*lane{}, quick: map[shardLevel]string{}}
+	return &combiner{
+		client: c, limits: limits, aloneUpTo: fewCalls,
+		lanes: map[laneKey]*lane{}, quick: map[shardLevel]string{}, requests: map[*combinedRequest]bool{},
+	}
 }
 
 // queuedCall is an append whose caller waits for a combined request.
@@ -49,16 +54,17 @@ type queuedCall struct {
 
 	// The fields below are guarded by combiner.mu until done has received.
 	request     *combinedRequest // nil while it is queued
-	mayBeStored bool
+	slot        int              // in request.unfinished
 	lastFailure error
+	cancelled   error // of a watched call that has left
+	watched     bool  // see sharedContext
+	mayBeStored bool
 	left        bool // the caller has returned
 	finished    bool
 	result      Appended
 	err         error
 	done        chan struct{}
 
-	// append is used if the call is the first of its stream in a request. It saves an allocation.
-	append combinedAppend
 	// ownData has the copied bytes. Later calls reuse its memory, and that of rows.
 	ownData []byte
 }
@@ -91,12 +97,13 @@ func (b *combiner) append(ctx context.Context, stream string, rows []segment.Row
 	}
 	call := b.newCall(ctx, stream, rows, o)
 	call.token = token
-	if turn, idle := b.enter(call); idle {
+	turn, watched := b.enter(call)
+	if idle := turn.lane != nil; idle {
 		defer b.endTurn(turn)
 		b.recycle(call)
 		return b.appendAlone(ctx, stream, rows, o)
 	}
-	if err := b.await(ctx, call); err != nil {
+	if err := b.await(call, watched); err != nil {
 		return Appended{}, err
 	}
 	got, err := call.result, call.err
@@ -170,32 +177,40 @@ func (b *combiner) recycle(call *queuedCall) {
 }
 
 // await returns nil once the call has finished, or the error of a caller that leaves before.
-func (b *combiner) await(ctx context.Context, call *queuedCall) error {
+func (b *combiner) await(call *queuedCall, watched bool) error {
+	if watched {
+		<-call.done
+		return call.cancelled
+	}
 	select {
 	case <-call.done:
 		return nil
-	case <-ctx.Done():
+	case <-call.ctx.Done():
 	}
-	if err := b.leave(ctx, call); err != nil {
+	if err := b.leaveUnlessFinished(call); err != nil {
 		return err
 	}
 	<-call.done
 	return nil
 }
 
-// leave returns nil if the call has finished meanwhile. Otherwise its rows are sent again only if
-// they may be stored already, as part of another caller's append.
-func (b *combiner) leave(ctx context.Context, call *queuedCall) error {
+func (b *combiner) leaveUnlessFinished(call *queuedCall) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if call.finished {
 		return nil
 	}
+	return call.leave()
+}
+
+// leave returns the error of a call whose context has ended. Its rows are sent again only if they may
+// be stored already, as part of another caller's append. combiner.mu is held.
+func (call *queuedCall) leave() error {
 	call.left = true
 	if call.request != nil {
 		call.request.removeCaller()
 	}
-	err := context.Cause(ctx)
+	err := context.Cause(call.ctx)
 	if call.lastFailure != nil {
 		err = fmt.Errorf("%w: %w", err, call.lastFailure)
 	}

@@ -125,18 +125,19 @@ func (l *lane) beginTurn() turn {
 // knowsShards reports whether the queue's calls are known to belong together.
 func (l *lane) knowsShards() bool { return l.key.routing != routing{} }
 
-// enter queues a call, unless its lane is idle. The caller must then send it, and end the turn.
-func (b *combiner) enter(call *queuedCall) (_ turn, idle bool) {
+// enter queues a call, unless its lane is idle. It then returns a turn, in which the caller must send it.
+func (b *combiner) enter(call *queuedCall) (_ turn, watched bool) {
 	now := b.client.routing()
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	l := b.laneOf(now, call)
 	if l.inFlight == 0 {
-		return l.beginTurn(), true
+		return l.beginTurn(), false
 	}
+	watched = b.watch(call)
 	b.enqueue(l, call)
 	b.dispatch(l)
-	return turn{}, false
+	return turn{}, watched
 }
 
 func (b *combiner) enqueue(l *lane, call *queuedCall) {
