@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/internal/streams/namespace"
+	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -20,15 +21,29 @@ func (s *shardLog) append(ctx context.Context, q *request) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	q.awaited = s.waitsBriefly(q, size)
 	first, queued, err := s.enqueueIf(ctx, q, frames, size)
 	if err != nil {
 		return Result{}, s.partly(ctx, first, frames, queued, err)
+	}
+	if q.awaited {
+		defer s.wal.Release()
 	}
 	res, err := s.answer(ctx, queued.last, q, first)
 	if err != nil && isDone(queued.last) && queued.last.Err() != nil {
 		err = s.partly(ctx, first, frames, queued, err)
 	}
 	return res, err
+}
+
+// Appends above smallAppendBytes gain more from overlapping with each other than from sharing a sync.
+const smallAppendBytes = 8 << 10
+
+// waitsBriefly reports whether an append is small, and its caller waits only for the disk and the mirror.
+func (s *shardLog) waitsBriefly(q *request, size int64) bool {
+	forUpload := q.pending() || s.waitOf(q.Ack) == sealing.ForUpload
+	hasOwnPace := q.partition != nil || s.cfg.WAL.BatchWindow > 0
+	return size <= smallAppendBytes && !forUpload && !hasOwnPace
 }
 
 // answer waits for the last frame of an append and says where its rows are.
@@ -158,7 +173,7 @@ func (s *shardLog) enqueueLocked(ctx context.Context, q *request, frames [][]seg
 		}
 		b := segment.Batch{Stream: stream, Rows: rows, Producer: p.ID, Sequence: p.Sequence, SentBytes: partitions.SentBytes(q.partition, i, rows)}
 		// The end of ctx is not looked at again: between two frames it would be too late.
-		ticket, err := s.wal.AppendWith(context.Background(), &b, wal.AppendOptions{Digest: digest, Packed: packed, Delay: s.writeDelay(q), Copy: mirrors})
+		ticket, err := s.wal.AppendWith(context.Background(), &b, wal.AppendOptions{Digest: digest, Packed: packed, Delay: s.writeDelay(q), Copy: mirrors, Awaited: q.awaited})
 		if err != nil {
 			return first, queued, s.refusedInLine(err)
 		}

@@ -108,8 +108,10 @@ type request struct {
 	AppendOptions
 	stream string
 	rows   []segment.Row
-	tip    *streamTip      // nil without IfLast
-	paused <-chan struct{} // see errPaused
+	// awaited is wal.AppendOptions.Awaited.
+	awaited bool
+	tip     *streamTip      // nil without IfLast
+	paused  <-chan struct{} // see errPaused
 
 	partition *partitions.Append // nil unless the stream is a partition of a topic
 

@@ -15,7 +15,8 @@ import (
 type run struct {
 	opening   *opening // the segment to make first, or nil
 	seal      bool
-	copy      bool // see AppendOptions.Copy
+	copy      bool  // see AppendOptions.Copy
+	callers   int64 // appends with AppendOptions.Awaited
 	uuid      segment.UUID
 	off       int64  // of buf in the segment file
 	buf       []byte // frames back to back

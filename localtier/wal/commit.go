@@ -90,11 +90,22 @@ func (l *Log) awaitTogether() {
 // takeQueue makes the queued runs the next group. The caller holds mu.
 func (l *Log) takeQueue() []*run {
 	l.calm()
+	runs := l.dropQueue()
+	l.inflight = runs[len(runs)-1]
+	l.siblings.group(runs)
+	return runs
+}
+
+// dropQueue empties the queue, and returns its runs. The caller holds mu.
+func (l *Log) dropQueue() []*run {
 	runs := l.queue
 	l.queue = nil
 	l.queued.Store(0)
-	l.inflight = runs[len(runs)-1]
-	l.siblings.group(runs)
+	for _, r := range runs {
+		if r.callers > 0 {
+			l.cfg.Rounds.callers.queued.Add(-r.callers)
+		}
+	}
 	return runs
 }
 

@@ -27,16 +27,24 @@ type AppendOptions struct {
 	Delay time.Duration
 	// Copy announces the frame's write to Config.Copier before its fdatasync.
 	Copy bool
+	// Awaited is for a caller that waits for this one frame, and may then append again. Rounds wait for
+	// such callers. If the append succeeds, the caller must call Release once it has its result.
+	Awaited bool
 }
 
 // AppendWith is AppendBatch with options.
 func (l *Log) AppendWith(ctx context.Context, b *segment.Batch, o AppendOptions) (Ticket, error) {
 	return l.appendDelayed(ctx, o.Delay, func() (Ticket, error) {
 		t, err := l.appendDigested(b, o.Digest, o.Packed)
-		if err == nil && o.Copy {
-			t.run.copy = true
+		if err != nil {
+			return t, err
 		}
-		return t, err
+		t.run.copy = t.run.copy || o.Copy
+		if o.Awaited && l.cfg.Rounds != nil {
+			t.run.callers++
+			l.cfg.Rounds.callers.add()
+		}
+		return t, nil
 	})
 }
 

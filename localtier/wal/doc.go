@@ -36,8 +36,8 @@
 //	          adopt.go copies its valid prefix, open.go puts all of it together; witness.go and
 //	          index.go (the sidecars), readonly.go (without the lock)
 //	append    append.go encodes and queues, siblings.go waits, commit.go takes and
-//	          syncs, in the steps of flight.go, write.go and ahead.go; rounds.go, round.go and
-//	          syncqueue_*.go commit several logs together; written.go lets a copy
+//	          syncs, in the steps of flight.go, write.go and ahead.go; rounds.go, round.go, callers.go
+//	          and syncqueue_*.go commit several logs together; written.go lets a copy
 //	          overlap the sync; poison.go is what a failure leaves;
 //	          fulldisk.go is what works without free space
 //	rotate    rotate.go, a named function a step; spare.go

@@ -119,7 +119,7 @@ type Log struct {
 	filled      int64         // where the file's written blocks end, if behind the frames
 	frequent    bool          // sealsOften at the last seal
 	siblings    siblings
-	sharedRound bool // its last round had other logs
+	sharedRound bool // its last round had other logs, or waited for their callers
 	wasBusy     bool // the previous segment had aheadWrites small writes
 	writes      int  // small ones to the open segment; see fillAhead
 	// vouched is the digest that index.json gave of a prefix that Open did not

@@ -37,9 +37,7 @@ func (l *Log) fail(runs []*run, err error) {
 	final := !ok || f.final
 	err = l.freed(err)
 	l.mu.Lock()
-	failed := append(append([]*run(nil), runs...), l.queue...)
-	l.queue = nil
-	l.queued.Store(0)
+	failed := append(append([]*run(nil), runs...), l.dropQueue()...)
 	l.siblings.released = 0
 	if final {
 		err = fmt.Errorf("%w: %w", ErrPoisoned, err)

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// queueAfter rounds with several files, a lane gets a syncQueue. The kernel takes tens of milliseconds
+// After syncing queueAfter files in shared rounds, a lane gets a syncQueue. The kernel takes tens of milliseconds
 // to free one when the process exits, which a short command would notice.
-const queueAfter = 64
+const queueAfter = 256
 
 // lane runs one round at a time. It belongs to that round's leader.
 type lane struct {
@@ -16,8 +16,10 @@ type lane struct {
 	files   []File
 	results [roundLogs]error
 
-	sharedRounds int
-	queue        *syncQueue // may be nil
+	expected int64 // the callers that the round waits for
+
+	sharedFiles int
+	queue       *syncQueue // may be nil
 }
 
 // run commits the groups of ln.logs, and gives each log its role. It returns how long the syncs took.
@@ -43,7 +45,7 @@ func (ln *lane) run() (took time.Duration) {
 func (ln *lane) write() {
 	ln.flights, ln.files = ln.flights[:0], ln.files[:0]
 	for _, l := range ln.logs {
-		l.sharedRound = len(ln.logs) > 1
+		l.sharedRound = len(ln.logs) > 1 || ln.expected > 0
 		r := l.takeForRound()
 		if r == nil {
 			l.role <- commitsAlone
@@ -78,8 +80,9 @@ func (ln *lane) sync() {
 
 // syncQueued returns how many of the leading files have their result.
 func (ln *lane) syncQueued() int {
-	ln.sharedRounds++
-	if ln.sharedRounds == queueAfter {
+	before := ln.sharedFiles
+	ln.sharedFiles += len(ln.flights)
+	if before < queueAfter && ln.sharedFiles >= queueAfter {
 		ln.queue = newSyncQueue()
 	}
 	if ln.queue == nil {

@@ -32,19 +32,23 @@ const (
 // parallel. Logs that get work meanwhile form the next round, and their groups grow. Every file still
 // has its own fdatasync, and its own result.
 type Rounds struct {
-	lanes int // on a fast disk
+	lanes   int // on a fast disk
+	callers callers
 
-	mu      sync.Mutex
-	latency time.Duration // a moving average
-	running int
-	busy    int // logs in the running rounds
-	crowded bool
-	idle    []*lane
-	waiting []*Log // oldest first
+	mu        sync.Mutex
+	latency   time.Duration // a moving average
+	running   int
+	busy      int  // logs in the running rounds
+	active    int  // logs in rounds or waiting, when the last round ended
+	gathering bool // a leader waits for callers, so no other round starts
+	idle      []*lane
+	waiting   []*Log // oldest first
 }
 
 // NewRounds returns Rounds that run so many rounds at once, and more on a slow disk.
-func NewRounds(lanes int) *Rounds { return &Rounds{lanes: max(lanes, 1)} }
+func NewRounds(lanes int) *Rounds {
+	return &Rounds{lanes: max(lanes, 1), callers: callers{origin: time.Now(), arrived: make(chan struct{}, 1)}}
+}
 
 // role is what a committer that has waited for a round does next. The zero value is commitsAlone.
 type role struct {
@@ -79,16 +83,28 @@ func (rs *Rounds) join(l *Log) role {
 
 	patience := time.NewTimer(roundPatience)
 	defer patience.Stop()
-	select {
-	case next := <-l.role:
-		return next
-	case <-patience.C:
+	for {
+		select {
+		case next := <-l.role:
+			return next
+		case <-patience.C:
+		}
+		if !rs.isGathering() {
+			break
+		}
+		patience.Reset(roundPatience)
 	}
 	l.cfg.Yield()
 	if rs.leave(l) {
 		return commitsAlone
 	}
 	return <-l.role
+}
+
+func (rs *Rounds) isGathering() bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	return rs.gathering
 }
 
 // leave reports whether the log was still waiting.
@@ -105,10 +121,20 @@ func (rs *Rounds) leave(l *Log) bool {
 
 // lead runs one round, and passes the lane on.
 func (rs *Rounds) lead(leader *Log, ln *lane) {
-	if len(ln.logs) > 1 { // in the last round
+	waits, wasShared := ln.expected > 0, len(ln.logs) > 1
+	if waits {
+		rs.callers.await(ln.expected)
+	}
+	if waits || wasShared {
 		runtime.Gosched() // requests that have already arrived can join
 	}
 	rs.mu.Lock()
+	now := time.Now()
+	if waits {
+		rs.gathering = false
+		rs.callers.learn(ln.expected, now)
+	}
+	rs.callers.beginRound(now)
 	n := min(len(rs.waiting), roundLogs-1)
 	ln.logs = append(append(ln.logs[:0], leader), rs.waiting[:n]...)
 	rs.waiting = slices.Delete(rs.waiting, 0, n)
@@ -126,7 +152,7 @@ func (rs *Rounds) pass(ln *lane, latency time.Duration) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	rs.latency += (min(max(latency, 0), roundPatience) - rs.latency) / 32
-	rs.crowded = rs.busy+len(rs.waiting) >= crowdedLogs
+	rs.active = rs.busy + len(rs.waiting)
 	rs.running, rs.busy = rs.running-1, rs.busy-len(ln.logs)
 	rs.idle = append(rs.idle, ln)
 	if len(rs.waiting) == 0 {
@@ -141,14 +167,21 @@ func (rs *Rounds) pass(ln *lane, latency time.Duration) {
 // takeLane returns nil if enough rounds are running. The caller holds mu.
 func (rs *Rounds) takeLane() *lane {
 	lanes := rs.lanes
-	if rs.crowded {
+	if rs.active >= crowdedLogs {
 		lanes = max(lanes/4, 1)
 	}
 	limit := int(time.Duration(lanes) * max(rs.latency, slowDisk) / slowDisk)
-	if rs.running >= min(limit, maxLanes) {
+	if rs.gathering || rs.running >= min(limit, maxLanes) {
 		return nil
 	}
 	rs.running++
+	ln := rs.idleLane()
+	ln.expected = rs.callers.expect(time.Now(), rs.active)
+	rs.gathering = ln.expected > 0
+	return ln
+}
+
+func (rs *Rounds) idleLane() *lane {
 	last := len(rs.idle) - 1
 	if last < 0 {
 		return new(lane)
