@@ -3,6 +3,7 @@ package broker
 import (
 	"fmt"
 
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/server/access"
@@ -91,5 +92,5 @@ func (t Target) describeLimit(l access.Limits) string {
 }
 
 func describeStreamLimit(l access.Limits) string {
-	return fmt.Sprintf("it is limited to streams that start with %q; use such a name, or another token", []string(l.Streams))
+	return fmt.Sprintf("it is limited to streams that start with %s; use such a name, or another token", printable.List(l.Streams))
 }

@@ -173,7 +173,7 @@ func matchText(e *client.Erased) string {
 		text += " No row matched."
 	}
 	if len(e.LimitedTo) > 0 {
-		text += fmt.Sprintf("\nThe token's streams limited the search to the prefixes %q. To search all, use a token without limits.", e.LimitedTo)
+		text += fmt.Sprintf("\nThe token's streams limited the search to the prefixes %s. To search all, use a token without limits.", printable.List(e.LimitedTo))
 	}
 	return text
 }

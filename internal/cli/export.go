@@ -203,7 +203,7 @@ func explainExportError(err error) error {
 	case errors.Is(err, export.ErrRowsLost):
 		return fmt.Errorf("%w, as listed above; to continue without them, pass --skip-expired", err)
 	case errors.Is(err, export.ErrStale):
-		return fmt.Errorf("%w, as described above; export again to an empty --to, or pass --skip-expired to keep them and continue", err)
+		return fmt.Errorf("%w, as described above; export again with a new folder as --to, or pass --skip-expired to keep them and continue", err)
 	case errors.Is(err, export.ErrBusy):
 		return &exitError{code: exitUnavailable, err: fmt.Errorf("%w; let it finish, or give each process its own --part", err)}
 	case errors.Is(err, export.ErrDamaged):

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/export"
 	"github.com/strandline/strandline/internal/export/exportsource"
 	"github.com/strandline/strandline/objstore"
@@ -57,7 +58,7 @@ func (a *rowCommands) connectExport(ctx context.Context, f *exportFlags) (*expor
 		return nil, explainExportServer(err)
 	}
 	if len(prepared.LimitedTo) > 0 {
-		fmt.Fprintf(a.err, "strandline: note: the token limits this export to the streams that start with %q\n", prepared.LimitedTo)
+		fmt.Fprintf(a.err, "strandline: note: the token limits this export to the streams that start with %s\n", printable.List(prepared.LimitedTo))
 	}
 	return &exportOrigin{source: source, Prepared: prepared, close: explainExportServer}, nil
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/export/exportsource"
 	"github.com/strandline/strandline/internal/node"
 )
@@ -74,7 +75,7 @@ func bind(ctx context.Context, from Source, to Destination, o Options) (binding,
 		return stored, err
 	}
 	if difference := stored.differenceFrom(wanted); difference != "" {
-		return stored, fmt.Errorf("%w: it holds an export %s; use the same, or pass an empty --to", ErrWrongDestination, difference)
+		return stored, fmt.Errorf("%w: it holds an export %s; use the same, or pass a new folder as --to", ErrWrongDestination, difference)
 	}
 	return stored, nil
 }
@@ -98,9 +99,9 @@ func (b binding) differenceFrom(other binding) string {
 	case b.Table != other.Table || b.PartitionBy != other.PartitionBy:
 		return b.describeLayout()
 	case !sameLimits && len(b.LimitedTo) == 0:
-		return fmt.Sprintf("with access to all selected streams, but this token is limited to %q", other.LimitedTo)
+		return "with access to all selected streams, but this token is limited to " + printable.List(other.LimitedTo)
 	case !sameLimits:
-		return fmt.Sprintf("with --server and a token that is limited to %q", b.LimitedTo)
+		return "with --server and a token that is limited to " + printable.List(b.LimitedTo)
 	case b.Parts != other.Parts && b.Parts == 1:
 		return "without --part"
 	case b.Parts != other.Parts:

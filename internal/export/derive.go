@@ -135,18 +135,26 @@ func (d *deriver) addProblem(texts ...string) {
 	}
 }
 
+func (d *deriver) addColumnProblem(column int, text string) {
+	d.addProblem(d.columns[column].Path, ": ", text)
+}
+
 // takeColumns reports whether the text is a JSON object.
 func (d *deriver) takeColumns(row int, source *jsonSource, text []byte, inTopic bool) bool {
 	if !source.reader.Read(text, inTopic) {
 		return false
 	}
 	for path, column := range source.columns {
-		found := source.reader.Field(path)
+		found, err := source.reader.Field(path)
+		if err != nil {
+			d.addColumnProblem(column, err.Error())
+			continue
+		}
 		if found == nil {
 			continue
 		}
 		if err := d.putField(column, row, found); err != nil {
-			d.addProblem(d.columns[column].Path, ": ", err.Error())
+			d.addColumnProblem(column, err.Error())
 			continue
 		}
 		d.tally.values[column]++

@@ -62,7 +62,7 @@ func TestColumnsFromJSON(t *testing.T) {
 	for payload, want := range map[string]string{
 		`{"n":9223372036854775807,"c":{"id":"é\n"},"f":2,"b":false}`: `n=9223372036854775807 c_id="é\u000a" f=2.0 b=false`,
 
-		`{"n":null,"c":7,"other":1}`:                   ``,
+		`{"n":null,"c":null,"other":1}`:                ``,
 		`{"c":{"id":""}}`:                              `c_id=""`,
 		`{"n":1,"n":2.0,"c.id":"flat"}`:                `n=2 c_id="flat"`,
 		"\ufeff" + `{"\u006e":1e3}`:                    `n=1000`,
@@ -74,6 +74,20 @@ func TestColumnsFromJSON(t *testing.T) {
 		`{"at":"0001-01-01T00:00:00Z"}`:                `at="0001-01-01T00:00:00.000000000Z"`,
 
 		`{"n":9223372036854775808,"b":true}`: `b=true error="n: `,
+		`{"c":{"id":"x"},"c":{"z":1}}`:       ``,
+		`{"c":{"id":"x"},"c":null}`:          ``,
+		`{"c":7,"c":{"id":"x"}}`:             `c_id="x"`,
+		`{"c.id":"flat","c":7}`:              `c_id="flat"`,
+		`{"c":{"id":"x"},"c":7}`:             `error="c.id: `,
+		`{"c":[{"id":"x"}],"n":1}`:           `n=1 error="c.id: `,
+		`{"c":"text"}`:                       `error="c.id: `,
+		`{"c":false,"x":` + deep + `}`:       `error="c.id: `,
+		`{"at":"2027"}`:                      `error="at: `,
+		`{"at":" 2027.01"}`:                  `error="at: `,
+		`{"at":"18991231"}`:                  `error="at: `,
+		`{"at":"19700102"}`:                  `at="1970-01-02T00:00:00.000000000Z"`,
+		`{"at":"999999999"}`:                 `at="2001-09-09T01:46:39.000000000Z"`,
+		`{"at":0}`:                           `at="1970-01-01T00:00:00.000000000Z"`,
 		`{"n":1.5}`:                          `error="n: `,
 		`{"n":"1"}`:                          `error="n: `,
 		`{"f":9007199254740993}`:             `error="f: `,
@@ -91,6 +105,20 @@ func TestColumnsFromJSON(t *testing.T) {
 		got, kept := derivedOf(t, jsonTable(t), exportsource.Row{Payload: append([]byte{}, payload...)})
 		if matches := got == want || strings.Contains(want, "error=") && strings.HasPrefix(got, want); !matches || !kept {
 			t.Errorf("%s:\n got %s\nwant %s; the payload is kept: %v", payload, got, want, kept)
+		}
+	}
+}
+
+func TestDeepPathsUseTheLastOfDuplicateKeys(t *testing.T) {
+	for payload, want := range map[string]string{
+		`{"a":{"b":{"c":1},"b":{}}}`:                 ``,
+		`{"a.b":{"c":1},"a":{"b":{"c":2}},"a.b":{}}`: `a_b_c=2`,
+		`{"a":{"b.c":1,"b":{"c":2}}}`:                `a_b_c=1`,
+		`{"a.b":7,"a":{"b":{"c":1,"c":2}}}`:          `a_b_c=2`,
+		`{"a":{"b":{"c":1},"b":[]}}`:                 `error="a.b.c: a value on the path is an array, not an object"`,
+	} {
+		if got, _ := derivedOf(t, tableOf(t, "", "a.b.c:int"), exportsource.Row{Payload: []byte(payload)}); got != want {
+			t.Errorf("%s has %s, want %s", payload, got, want)
 		}
 	}
 }
@@ -152,7 +180,6 @@ func TestOTLPColumns(t *testing.T) {
 		return logRow(t, "", func(_ plog.ResourceLogs, r plog.LogRecord) { fill(r) })
 	}
 	const empty = `attributes="{}" resource="{}"`
-	table := tableOf(t, DecodeOTLP, "attributes.http.status:int", "body.user:string")
 	for want, payload := range map[string][]byte{
 		`service="web" severity="ERROR" severity_number=18 body="failed" trace_id="ab000000000000000000000000000000" span_id="cd00000000000000" ` +
 			`attributes="{\"http.status\":9223372036854775807}" resource="{\"service.name\":\"web\"}" severity_text="Err" body_type="string" ` +
@@ -170,11 +197,18 @@ func TestOTLPColumns(t *testing.T) {
 
 		"body=\"a\uFFFD\" " + empty + ` body_type="string" error="the record has invalid`: record(func(r plog.LogRecord) { r.Body().SetStr("a\xff") }),
 
+		`body="text" ` + empty + ` body_type="string" error="body.user:`: record(func(r plog.LogRecord) { r.Body().SetStr("text") }),
+		`body="[]" ` + empty + ` body_type="array" error="body.user:`:    record(func(r plog.LogRecord) { r.Body().SetEmptySlice() }),
+
 		empty + ` error="the record's time`:      record(func(r plog.LogRecord) { r.SetTimestamp(math.MaxUint64) }),
 		empty + ` error="the record has unknown`: {0x0a, 6, 0x12, 4, 0x12, 2, 15 << 3, 1},
 		`error="the payload holds 2`:             logRow(t, "web", everyLogField, everyLogField),
 		`error="not an OTLP`:                     []byte("text"),
 	} {
+		table := tableOf(t, DecodeOTLP, "attributes.http.status:int")
+		if readsBody := strings.Contains(want, "user") || !strings.Contains(want, "body="); readsBody {
+			table = tableOf(t, DecodeOTLP, "attributes.http.status:int", "body.user:string")
+		}
 		got, kept := derivedOf(t, table, exportsource.Row{Payload: payload})
 		fails := strings.Contains(want, "error=")
 		if matches := got == want || fails && strings.HasPrefix(got, want); !matches || kept != fails {

@@ -55,7 +55,8 @@ func TestGuideSnippetReadsOnlyOneDay(t *testing.T) {
 	}
 	check := exec.CommandContext(t.Context(), "python3", "-c", string(snippet[1])+`
 counts = len(in_duckdb.select("stream").fetchall()), len(in_polars.collect()), len(in_pandas)
-assert counts == (2, 2, 2), counts`)
+assert counts == (2, 2, 2), counts
+assert [int(n) for n in in_pandas["n"].dropna()] == [2**53 + 1], in_pandas`)
 	check.Dir = t.TempDir()
 	to, err := openDirectory(filepath.Join(check.Dir, "days"))
 	wantErr(t, err, nil)
@@ -64,10 +65,41 @@ assert counts == (2, 2, 2), counts`)
 	for i := range source.rows {
 		source.rows[i].Stream = "s"
 	}
-	report, err := Run(t.Context(), source, to, Options{Format: Parquet, Part: 1, Parts: 1, PartitionBy: ByDay})
+	source.rows[2].Payload = []byte(`{"n":9007199254740993}`)
+	o, err := withColumns(Options{PartitionBy: ByDay}, "n:int")
+	wantErr(t, err, nil)
+	report, err := Run(t.Context(), source, to, o)
 	wantErr(t, err, nil)
 	// A reader that opened this other day would fail.
 	wantErr(t, os.WriteFile(to.path(report.Files[1]), []byte("not Parquet"), 0o600), nil)
+	if out, err := check.CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+const hourCheck = `
+import duckdb, pandas, polars
+
+for hours in (
+    [hour for (hour,) in duckdb.sql("SELECT hour FROM '**/*.parquet' WHERE hour < 12").fetchall()],
+    polars.scan_parquet("**/*.parquet", hive_partitioning=True).filter(polars.col("hour") < 12).collect()["hour"],
+    pandas.read_parquet(".", filters=[("hour", "<", 12)], dtype_backend="pyarrow")["hour"],
+):
+    assert sorted(hours) == [0, 3, 10], hours
+`
+
+func TestReadersTakeHoursForIntegers(t *testing.T) {
+	needReaders(t)
+	check := exec.CommandContext(t.Context(), "python3", "-c", hourCheck)
+	check.Dir = t.TempDir()
+	to, err := openDirectory(check.Dir)
+	wantErr(t, err, nil)
+	source := &scripted{}
+	for _, hour := range []int64{0, 3, 10, 23} {
+		source.rows = append(source.rows, exportsource.Row{Stream: "s", Time: hour * int64(time.Hour)})
+	}
+	_, err = Run(t.Context(), source, to, Options{Format: Parquet, Part: 1, Parts: 1, PartitionBy: ByHour})
+	wantErr(t, err, nil)
 	if out, err := check.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}

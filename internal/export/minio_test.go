@@ -99,3 +99,24 @@ func TestDisconnectingDuringACompletion(t *testing.T) {
 	// MinIO can continue a disconnected completion after the upload is aborted, and list it again.
 	s.wantRows(files)
 }
+
+func TestNewExportInsideAnotherInABucketIsRefused(t *testing.T) {
+	server := realstore.Minio(t)
+	t.Setenv("AWS_ACCESS_KEY_ID", server.AccessKey)
+	t.Setenv("AWS_SECRET_ACCESS_KEY", server.SecretKey)
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	name := server.NewBucket(t)
+	open := func(prefix string) (Destination, error) {
+		return Open(t.Context(), fmt.Sprintf(s3URL, server.Endpoint, name+prefix), nil)
+	}
+	for _, prefix := range []string{"/logs/earlier", "/logs", "/logs2", "/logs/earlier", "/logs"} {
+		to, err := open(prefix)
+		wantErr(t, err, nil)
+		(&site{T: t, to: to, by: ByDay}).export(1, nil)
+		wantErr(t, to.Close(), nil)
+	}
+	for _, prefix := range []string{"/logs/a/b", "/logs/day=1970-01-01/"} {
+		_, err := open(prefix)
+		wantErr(t, err, ErrWrongDestination)
+	}
+}

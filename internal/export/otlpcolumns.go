@@ -89,9 +89,14 @@ func (d *deriver) deriveOTLP(row int, payload []byte) {
 		d.putUnusualRow(row, payload)
 	}
 	for i := range d.sources {
-		// A body that is no JSON object has no fields, which is no error.
 		source := &d.sources[i]
-		d.takeColumns(row, source, d.cells[source.from].text(row), false)
+		from := &d.cells[source.from]
+		if !from.present[row] || d.takeColumns(row, source, from.text(row), false) {
+			continue
+		}
+		for _, column := range source.columns { // the other sources are always objects
+			d.addColumnProblem(column, "the body is not a JSON object")
+		}
 	}
 }
 

@@ -2,11 +2,12 @@ package export
 
 import (
 	"regexp"
+	"strconv"
 	"time"
 )
 
 // folderPattern matches what Partitioning.folder returns.
-const folderPattern = `(day=\d{4}-\d\d-\d\d/(hour=\d\d/)?)?`
+const folderPattern = `(day=\d{4}-\d\d-\d\d/(hour=\d\d?/)?)?`
 
 // folderPrefix starts the name of every data file in a folder.
 const folderPrefix = "day="
@@ -44,7 +45,7 @@ func (p Partitioning) folder(n period) string {
 	start := time.Unix(int64(n)*int64(p.length()/time.Second), 0).UTC()
 	folder := folderPrefix + start.Format(time.DateOnly) + "/"
 	if p == ByHour {
-		folder += "hour=" + start.Format("15") + "/"
+		folder += "hour=" + strconv.Itoa(start.Hour()) + "/" // DuckDB reads a leading zero as text
 	}
 	return folder
 }

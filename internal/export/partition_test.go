@@ -20,13 +20,13 @@ const day = int64(24 * time.Hour)
 
 func TestFolders(t *testing.T) {
 	for rowTime, want := range map[int64]string{
-		0:             "day=1970-01-01/hour=00/",
+		0:             "day=1970-01-01/hour=0/",
 		-1:            "day=1969-12-31/hour=23/",
-		-day:          "day=1969-12-31/hour=00/",
+		-day:          "day=1969-12-31/hour=0/",
 		day - 1:       "day=1970-01-01/hour=23/",
-		math.MinInt64: "day=1677-09-21/hour=00/",
+		math.MinInt64: "day=1677-09-21/hour=0/",
 		math.MaxInt64: "day=2262-04-11/hour=23/",
-		time.Date(2027, 1, 4, 0, 30, 0, 0, time.FixedZone("", -5*3600)).UnixNano(): "day=2027-01-04/hour=05/",
+		time.Date(2027, 1, 4, 0, 30, 0, 0, time.FixedZone("", -5*3600)).UnixNano(): "day=2027-01-04/hour=5/",
 	} {
 		byHour, byDay := ByHour.folder(ByHour.periodOf(rowTime)), ByDay.folder(ByDay.periodOf(rowTime))
 		if byHour != want || byDay+want[len(byDay):] != want || !anyFolder.MatchString(byHour) || !anyFolder.MatchString(byDay) {

@@ -84,7 +84,7 @@ func writeRecord[R record](ctx context.Context, to Destination, name string, r R
 }
 
 func damaged(name, problem string) error {
-	return fmt.Errorf("%w: %s %s; restore its latest version, or export everything again to an empty --to", ErrDamaged, name, problem)
+	return fmt.Errorf("%w: %s %s; restore its latest version, or export everything again with a new folder as --to", ErrDamaged, name, problem)
 }
 
 // readOrCreate creates a missing record, unless a file exists that is only ever written after it.

@@ -138,7 +138,7 @@ func (r *run) checkLastFile(ctx context.Context) error {
 	}
 	_, err := l.to.size(ctx, l.lastFile())
 	if errors.Is(err, errAbsent) {
-		r.options.Warn(l.lastFile() + " was moved or deleted, and its rows are not exported again; to export everything, pass an empty --to")
+		r.options.Warn(l.lastFile() + " was moved or deleted, and its rows are not exported again; to export everything, pass a new folder as --to")
 	} else if err != nil {
 		return err
 	}

@@ -33,6 +33,11 @@ func TestKillAtEveryStep(t *testing.T) {
 	}
 	onEachLayout(t, sweep)
 	asTable(t, "table in a directory", inDirectory, sweep)
+	asTable(t, "logs in a bucket", func(t *testing.T) *site {
+		s := inBucket(t)
+		s.decode = DecodeOTLP
+		return s
+	}, sweep)
 }
 
 func TestKilledPartsShareTheirFolders(t *testing.T) {
@@ -179,7 +184,7 @@ func TestDestinationKeepsItsSettings(t *testing.T) {
 			`--prefix ""`:            func(o *Options) { o.Topic = "other" },
 			"--format":               func(o *Options) { o.Format = Parquet },
 			"--part":                 func(o *Options) { o.Parts = 2 },
-			"limited to":             func(o *Options) { o.LimitedTo = []string{"a/"} },
+			`limited to "a/", "b/"`:  func(o *Options) { o.LimitedTo = []string{"a/", "b/"} },
 			"without --partition-by": func(o *Options) { o.PartitionBy = ByDay },
 			"without --decode":       func(o *Options) { o.Decode = DecodeOTLP },
 			"--since":                func(o *Options) { o.Since, o.SinceText = time.Time{}, "" },
@@ -252,5 +257,25 @@ func TestDirectoryInsideABucketIsRefused(t *testing.T) {
 			_, err := Open(t.Context(), to, nil)
 			wantErr(t, err, ErrWrongDestination)
 		}
+	}
+}
+
+func TestNewExportInsideAnotherIsRefused(t *testing.T) {
+	root, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
+	for _, dir := range []string{root + "/earlier", root} {
+		to, err := Open(t.Context(), dir, nil)
+		wantErr(t, err, nil)
+		(&site{T: t, to: to, by: ByDay}).export(1, nil)
+	}
+	wantErr(t, os.Symlink(root+"/day=1970-01-01", link), nil)
+	for _, to := range []string{root + "/sub", "file://" + root + "/sub/b", root + "/day=1970-01-01", root + "/" + stateDir, link} {
+		_, err := Open(t.Context(), to, nil)
+		wantErr(t, err, ErrWrongDestination)
+	}
+	_, err := os.Stat(root + "/sub")
+	wantErr(t, err, os.ErrNotExist)
+	for _, to := range []string{root, root + "/earlier"} {
+		_, err := Open(t.Context(), to, nil)
+		wantErr(t, err, nil)
 	}
 }

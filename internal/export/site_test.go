@@ -25,6 +25,8 @@ type counter struct {
 	rows   int
 	losses []exportsource.Loss
 	query  exportsource.Query // of the last read
+	// payload, if set, replaces the JSON of each row.
+	payload func(seq int) []byte
 }
 
 func (*counter) Start(context.Context, exportsource.Query) (exportsource.Start, error) {
@@ -36,6 +38,9 @@ func (s *counter) Read(_ context.Context, q exportsource.Query, c *exportsource.
 	err := h.Lost(s.losses)
 	for seq := 1; err == nil && seq <= s.rows; seq++ {
 		row := &exportsource.Row{Stream: "s", Pos: segment.Pos{Epoch: 1, Seq: segment.Seq(seq)}, Time: int64(seq%3-1) * day, Payload: fmt.Appendf(nil, `{"n":%d}`, seq)}
+		if s.payload != nil {
+			row.Payload = s.payload(seq)
+		}
 		if seq%q.Parts == q.Part-1 && !c.Includes(row) {
 			err = errors.Join(json.Unmarshal(fmt.Appendf(nil, `{"chains":[{"epoch":1,"next":%d,"listed":%d}]}`, seq+1, s.rows+1), c), h.Deliver(row))
 		}
@@ -63,12 +68,17 @@ type site struct {
 	by Partitioning
 	// part, if set, is one of two.
 	part int
+	// decode makes the rows log records, whose service is their number.
+	decode Decoding
 }
 
 func (s *site) options() Options {
 	o := twoRowsPerFile()
 	if s.by != "" {
 		o.PartitionBy, o.Columns = s.by, []Column{{Path: "n", Type: Int64Column, Name: "n"}}
+	}
+	if s.decode != "" {
+		o.Decode, o.Columns = s.decode, nil
 	}
 	if s.part > 0 {
 		o.Part, o.Parts = s.part, 2
@@ -83,13 +93,19 @@ func (s *site) scaled(rows int) int {
 	return rows
 }
 
-func (s *site) source(rows int) *counter { return &counter{rows: s.scaled(rows)} }
+func (s *site) source(rows int) *counter {
+	c := &counter{rows: s.scaled(rows)}
+	if s.decode != "" {
+		c.payload = func(seq int) []byte { return logRow(s.T, strconv.Itoa(seq), everyLogField) }
+	}
+	return c
+}
 
 // newSiteFunc returns an empty destination.
 type newSiteFunc func(*testing.T) *site
 
 func inDirectory(t *testing.T) *site {
-	to, err := openPath(t.TempDir())
+	to, err := openPath(t.Context(), t.TempDir())
 	wantErr(t, err, nil)
 	return &site{T: t, to: to}
 }
@@ -161,12 +177,16 @@ func (s *site) rows() []int {
 			var row struct {
 				Position string    `json:"position"`
 				Time     time.Time `json:"time"`
+				Service  string    `json:"service"`
 			}
 			wantErr(s.T, json.Unmarshal(line, &row), nil)
 			seq, err := strconv.Atoi(row.Position[epochDigits+1:])
 			wantErr(s.T, err, nil)
 			if misplaced := s.by != "" && !strings.HasPrefix(name, "day="+row.Time.Format(time.DateOnly)); misplaced || seq <= previous {
 				s.Fatalf("%s has %s after row %d", name, line, previous)
+			}
+			if s.decode != "" && row.Service != strconv.Itoa(seq) {
+				s.Fatalf("%s has the wrong columns in %s", name, line)
 			}
 			rows, previous = append(rows, seq), seq
 		}

@@ -3,6 +3,7 @@ package export
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -82,6 +83,23 @@ func (c Column) String() string {
 	return text
 }
 
+// As keys, these would match nothing, and the destination would keep the mistaken column.
+var (
+	subscript  = regexp.MustCompile(`\[[-\d*\]"']|(^|\.)\*(\.|$)`)
+	paddedName = regexp.MustCompile(`(^|\.)\s|\s(\.|$)`)
+	innerType  = regexp.MustCompile(`:(\w+)\s`)
+)
+
+// looksLikeList reports whether the path or the name holds parts of another column.
+func (c Column) looksLikeList() bool {
+	for _, match := range innerType.FindAllStringSubmatch(c.Path, -1) {
+		if _, isType := parseColumnType(match[1]); isType {
+			return true
+		}
+	}
+	return strings.ContainsAny(c.Path, ",;=") || strings.ContainsAny(c.Name, ",;")
+}
+
 func (c Column) check(decode Decoding) error {
 	columnType, known := parseColumnType(string(c.Type))
 	root, _, nested := strings.Cut(c.Path, ".")
@@ -95,6 +113,12 @@ func (c Column) check(decode Decoding) error {
 		return node.Usagef("--column %q: the path has an empty name; use a path such as customer.id", c)
 	case strings.HasPrefix(c.Path, "$."):
 		return node.Usagef("--column %q: write the path without \"$.\"", c)
+	case c.looksLikeList():
+		return node.Usagef("--column %q: pass one PATH:TYPE or PATH:TYPE=NAME, and repeat --column for each further column", c)
+	case subscript.MatchString(c.Path):
+		return node.Usagef("--column %q: a path cannot have subscripts or wildcards, and does not enter arrays; join the keys of objects with dots, or query the column payload", c)
+	case paddedName.MatchString(c.Path):
+		return node.Usagef("--column %q: remove the spaces around the names in the path", c)
 	case c.Name == "" || strings.Contains(c.Name, "."):
 		return node.Usagef("--column %q: put a name without dots after the equals sign", c)
 	case decode == DecodeOTLP && !inRecord:

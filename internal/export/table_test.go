@@ -45,6 +45,19 @@ func TestBadColumnsAreRefused(t *testing.T) {
 	}
 }
 
+func TestListsAndIndexesAreNotTakenForKeys(t *testing.T) {
+	for _, flag := range []string{
+		"total:int,f:float", "total:int=t,f:float", "a,b:int", "a:int;b:int", "a:INT b:int", "a:int=x,y", "name=a.b:int", " a:int", "a. b:int",
+		"items[0].x:int", "items[-1]:int", "items[].x:int=x", "items[*].x:int", "items.*.x:int", `a["b"]:int`,
+	} {
+		_, err := withColumns(Options{}, flag)
+		if _, usage := errors.AsType[*node.UsageError](err); !usage || !strings.Contains(err.Error(), "--column") {
+			t.Errorf("%q: got %v, want a usage error that names --column", flag, err)
+		}
+	}
+	tableOf(t, "", "geo:long:float", "filter[name]:string", "first name:string", "dc:a b:string")
+}
+
 func TestTablesDifferOnlyIfTheirFilesDo(t *testing.T) {
 	table := tableOf(t, "", "a:b.c:int", "time:timestamp=at", "day:bool")
 	if same := tableOf(t, "", "a:b.c:INTEGER", "time:timestamp=at", "day:boolean=day"); same != table {

@@ -102,7 +102,8 @@ type fieldSearch struct {
 	path    string
 	found   []byte
 	longest int
-	test    *fieldTest // if set, it gets the values instead
+	test    *fieldTest  // if set, it gets the values instead
+	members pathMembers // likewise
 }
 
 // mayMatch rules out most names by the byte after their opening quote. An empty path matches nothing.
@@ -114,6 +115,8 @@ func (s *fieldSearch) offer(name, value []byte) {
 	switch n := len(name); {
 	case s.test != nil:
 		s.test.offer(s.path, name, value)
+	case s.members != nil:
+		s.members.offer(s.path, name, value)
 	case n < s.longest || n > len(s.path) || string(name) != s.path[:n]:
 	case n == len(s.path):
 		s.found, s.longest = value, n

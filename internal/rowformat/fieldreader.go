@@ -1,6 +1,9 @@
 package rowformat
 
-import "errors"
+import (
+	"errors"
+	"strings"
+)
 
 var errNotObject = errors.New("the payload is JSON, but not an object")
 
@@ -11,7 +14,7 @@ type FieldReader struct{ searches []fieldSearch }
 func NewFieldReader(paths []string) *FieldReader {
 	r := &FieldReader{}
 	for _, path := range paths {
-		r.searches = append(r.searches, fieldSearch{path: path})
+		r.searches = append(r.searches, fieldSearch{path: path, members: make(pathMembers, strings.Count(path, ".")+1)})
 	}
 	return r
 }
@@ -20,7 +23,7 @@ func NewFieldReader(paths []string) *FieldReader {
 // Kafka record also the header of a schema registry.
 func (r *FieldReader) Read(payload []byte, partition bool) bool {
 	for i := range r.searches {
-		r.searches[i].found, r.searches[i].longest = nil, 0
+		clear(r.searches[i].members)
 	}
 	if partition {
 		payload = withoutSchemaID(payload)
@@ -36,11 +39,68 @@ func WhyNoObject(payload []byte) error {
 	return errNotJSON
 }
 
-// Field returns the value of the ith path after a successful Read. It is nil if the field is missing or null.
-func (r *FieldReader) Field(i int) Field {
-	value := r.searches[i].found
-	if value == nil || value[0] == 'n' {
-		return nil
+// Field returns the value of the ith path after a successful Read. It is nil if the field is missing or
+// null. A path that has no value because it meets an array or a scalar other than null is an error.
+func (r *FieldReader) Field(i int) (Field, error) {
+	value, obstacle := r.searches[i].members.resolve(r.searches[i].path)
+	if obstacle != nil {
+		return nil, errors.New("a value on the path is " + obstacle.kind() + ", not an object")
 	}
-	return value
+	if value == nil || value[0] == 'n' {
+		return nil, nil
+	}
+	return value, nil
+}
+
+// pathMembers holds the members of one object with which a path can start. The index is the number of
+// dots in the member's name, so a later duplicate replaces an earlier one before either is entered.
+type pathMembers []Field
+
+func (m pathMembers) offer(path string, name, value []byte) {
+	n := len(name)
+	if n > len(path) || string(name) != path[:n] {
+		return
+	}
+	if n == len(path) {
+		m[len(m)-1] = value
+	} else if path[n] == '.' {
+		m[strings.Count(path[:n], ".")] = value
+	}
+}
+
+// resolve prefers the longest name that leads to a value. If none does, it returns any obstacle on the path.
+func (m pathMembers) resolve(path string) (value, obstacle Field) {
+	if whole := m[len(m)-1]; whole != nil {
+		return whole, nil
+	}
+	dot := len(path)
+	for i := len(m) - 2; i >= 0; i-- {
+		dot = strings.LastIndexByte(path[:dot], '.')
+		found, blocked := enter(m[i], path[dot+1:], len(m)-1-i)
+		if found != nil {
+			return found, nil
+		}
+		if blocked != nil {
+			obstacle = blocked
+		}
+	}
+	return nil, obstacle
+}
+
+// enter resolves a path with a number of names inside a value, which may be missing.
+func enter(outer Field, path string, names int) (value, obstacle Field) {
+	switch {
+	case outer == nil || outer[0] == 'n':
+		return nil, nil
+	case outer[0] != '{':
+		return nil, outer
+	case names == 1:
+		return lookup(outer, path), nil
+	}
+	var space [maxPathDepth]Field
+	m := pathMembers(space[:names])
+	for name, inner, rest := nextMember(outer); inner != nil; name, inner, rest = nextMember(rest) {
+		m.offer(path, name, inner)
+	}
+	return m.resolve(path)
 }

@@ -21,6 +21,7 @@ var (
 	errFloatRange  = errors.New("the number is out of range for float64")
 	errInexact     = errors.New("float64 cannot hold the integer exactly")
 	errNotTime     = errors.New("the value is not a valid time, such as 2027-01-04T15:04:05Z, or a Unix time")
+	errShortTime   = errors.New("the string is neither a full date nor a Unix time of at least nine digits")
 	errTimeRange   = errors.New("the time is outside the years 1 to 9999")
 )
 
@@ -29,19 +30,22 @@ type Field []byte
 
 func (f Field) isNumber() bool { return f[0] == '-' || f[0]-'0' <= 9 }
 
-func (f Field) wrongType(want string) error {
-	found := "a number"
+func (f Field) kind() string {
 	switch f[0] {
 	case '"':
-		found = "a string"
+		return "a string"
 	case 't', 'f':
-		found = "a boolean"
+		return "a boolean"
 	case '{':
-		found = "an object"
+		return "an object"
 	case '[':
-		found = "an array"
+		return "an array"
 	}
-	return errors.New("the value is " + found + ", not " + want)
+	return "a number"
+}
+
+func (f Field) wrongType(want string) error {
+	return errors.New("the value is " + f.kind() + ", not " + want)
 }
 
 // Text returns the content of a string. It points into f, or into what it appends to scratch.
@@ -141,7 +145,7 @@ func (f Field) Float64() (float64, error) {
 	return number, nil
 }
 
-// Time accepts the strings and numbers that a Decoder's TimeField can hold.
+// Time accepts the strings and numbers that a Decoder's TimeField can hold, except a string such as "2027".
 func (f Field) Time() (time.Time, error) {
 	text := []byte(f)
 	switch {
@@ -153,12 +157,16 @@ func (f Field) Time() (time.Time, error) {
 	t, common := commonTime(text)
 	if !common {
 		var err error
-		t, _, err = timetext.ParseTime(string(text))
+		var assumedUTC bool
+		t, assumedUTC, err = timetext.ParseTime(string(text))
 		if errors.Is(err, timetext.ErrRange) {
 			return t, fmt.Errorf("the time is invalid: %w", err)
 		}
 		if err != nil {
 			return t, errNotTime
+		}
+		if f[0] == '"' && !assumedUTC && isShortNumber(text, t) {
+			return t, errShortTime
 		}
 	}
 	const firstSecond, lastSecond = -62135596800, 253402300799
@@ -166,6 +174,16 @@ func (f Field) Time() (time.Time, error) {
 		return t, errTimeRange
 	}
 	return t, nil
+}
+
+// isShortNumber reports whether a text that was read as t is more likely a part of a date than a Unix time.
+func isShortNumber(text []byte, t time.Time) bool {
+	const nineDigits = 100_000_000
+	if t.Unix() <= -nineDigits || t.Unix() >= nineDigits {
+		return false
+	}
+	_, err := strconv.ParseFloat(string(bytes.TrimSpace(text)), 64)
+	return err == nil
 }
 
 // commonTime reads the most common forms as timetext.ParseTime does, but without an allocation.

@@ -22,10 +22,17 @@ func FuzzFieldsAgreeWithTheStandardLibrary(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, value []byte) {
 		r := NewFieldReader([]string{"a.b"})
-		if !json.Valid(value) || !r.Read([]byte(`{"a":{"b":`+string(value)+`}}`), false) || r.Field(0) == nil {
+		if !json.Valid(value) || !r.Read([]byte(`{"a":{"b":`+string(value)+`}}`), false) {
 			return
 		}
-		field, text := r.Field(0), ""
+		field, err := r.Field(0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if field == nil {
+			return
+		}
+		text := ""
 		isString := json.Unmarshal(field, &text) == nil
 		got, err := field.Text(new([]byte))
 		if fits := isString && !LossyJSON(field, text); fits != (err == nil) || fits && string(got) != text {

@@ -39,14 +39,22 @@ func FindEnclosing(ctx context.Context, location string, keys ...string) (root s
 
 // FindEnclosingDirectory is FindEnclosing for a path, which need not exist.
 func FindEnclosingDirectory(dir string, keys ...string) (root string, _ error) {
+	names := make([]string, len(keys))
+	for i, key := range keys {
+		names[i] = key + "@" // as a file:// bucket stores it
+	}
+	return FindEnclosingFiles(dir, names...)
+}
+
+// FindEnclosingFiles is FindEnclosingDirectory for the names of plain files.
+func FindEnclosingFiles(dir string, names ...string) (root string, _ error) {
 	dir, err := existingAncestor(dir)
 	if err != nil {
 		return "", err
 	}
 	for previous := ""; dir != previous; previous, dir = dir, filepath.Dir(dir) {
-		for _, key := range keys {
-			// A file:// bucket appends @ to each key.
-			if _, err := os.Stat(filepath.Join(dir, key+"@")); err == nil {
+		for _, name := range names {
+			if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
 				return dir, nil
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
 	"github.com/strandline/strandline/objstore"
@@ -120,7 +121,7 @@ func (r *restore) changedFlags(ctx context.Context) (string, error) {
 	case !slices.Equal(was.Buckets, r.bucketNames()):
 		return fmt.Sprintf("the same --store (%q)", was.Buckets), nil
 	case !slices.Equal(was.Filter.Prefixes, r.Filter.Prefixes), !slices.Equal(was.Filter.Streams, r.Filter.Streams):
-		return fmt.Sprintf("the same --only (%q)", was.Filter.Prefixes), nil
+		return fmt.Sprintf("the same --only (%s)", printable.List(was.Filter.Prefixes)), nil
 	case was.Choice == r.Choice.text(), was.Snapshot.ID == r.Choice.ID:
 		return "", nil
 	}

@@ -117,7 +117,7 @@ func (r *Runner) claim(ctx context.Context, s *snapshot.Snapshot) error {
 	}
 	owner, err := uuid.Parse(strings.TrimSpace(string(body)))
 	if err != nil {
-		return fmt.Errorf("%w: %s in %s is not a deployment ID; use an empty --to", ErrWrongDestination, ownerKey, to.Name())
+		return fmt.Errorf("%w: %s in %s is not a deployment ID; pass a new folder as --to", ErrWrongDestination, ownerKey, to.Name())
 	}
 	if owner != s.Deployment {
 		return r.otherDeployment(owner, s)
