@@ -80,7 +80,7 @@ func (f *Filter) hasSeverity(payload []byte) bool {
 // rowContains is RecordContains for a stored row, or one whose attributes are explicit.
 func (m *Matcher) rowContains(row *segment.Row, partition bool) bool {
 	if len(row.Txn) == 0 {
-		return m.Contains(row.Payload)
+		return m.payloadContains(row.Payload)
 	}
 	if isStoredRecord := partition && m.record.Decode(row); !isStoredRecord {
 		m.record, _ = topic.FromExplicit(*row)

@@ -22,7 +22,7 @@ const (
 // Criteria select the rows that match any of their values. The values are often personal data, so
 // they appear in no error, and Criteria print as "(redacted)".
 type Criteria struct {
-	// Where has the values of each dotted path in a JSON payload. A value matches a string with
+	// Where has the values of each dotted path in a JSON payload or OTLP log record. A value matches a string with
 	// that text, and a number or boolean that it spells. A JSON string in quotes also matches like its text.
 	Where map[string][]string
 	// Contains has texts to find in any case, in the payload, key, headers and transaction ID.
@@ -106,6 +106,7 @@ func (s *criteriaSize) add(name string, index, bytes int) error {
 type Matcher struct {
 	fields fieldMatcher
 	texts  textMatcher
+	otlp   renderedMatcher
 	keys   map[string]struct{}
 
 	record topic.Record
@@ -118,6 +119,7 @@ func NewMatcher(c Criteria) (*Matcher, error) {
 		return nil, err
 	}
 	m := &Matcher{fields: newFieldMatcher(c.Where), texts: textMatcher{set: newTextSet(c.Contains)}, keys: make(map[string]struct{}, len(c.Keys))}
+	m.otlp = newRenderedMatcher(c.Contains)
 	for _, key := range c.Keys {
 		m.keys[string(key)] = struct{}{}
 	}
@@ -126,7 +128,7 @@ func NewMatcher(c Criteria) (*Matcher, error) {
 
 // Clone returns a Matcher for another goroutine. It shares the tables.
 func (m *Matcher) Clone() *Matcher {
-	return &Matcher{fields: m.fields.clone(), texts: textMatcher{set: m.texts.set}, keys: m.keys}
+	return &Matcher{fields: m.fields.clone(), texts: textMatcher{set: m.texts.set}, otlp: m.otlp.clone(), keys: m.keys}
 }
 
 // Match tests a stored row, which may be of a topic's partition. An error means that it cannot tell,
@@ -167,7 +169,11 @@ func (m *Matcher) RecordContains(r *topic.Record) bool {
 			return true
 		}
 	}
-	return m.Contains(r.Value) || m.Contains(r.Key) || m.Contains(r.Txn)
+	return m.payloadContains(r.Value) || m.Contains(r.Key) || m.Contains(r.Txn)
+}
+
+func (m *Matcher) payloadContains(payload []byte) bool {
+	return m.Contains(payload) || m.otlp.match(payload)
 }
 
 // Contains reports whether data has one of Criteria.Contains, as it is or with JSON's escapes.

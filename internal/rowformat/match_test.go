@@ -10,7 +10,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode"
 	"unicode/utf8"
+
+	"golang.org/x/text/cases"
 
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/segment"
@@ -132,7 +135,26 @@ func TestCriteriaAreNeverShown(t *testing.T) {
 	}
 }
 
+func TestMatchFoldsCase(t *testing.T) {
+	for r := range rune(unicode.MaxRune) {
+		if other := unicode.SimpleFold(r); other != r && !bytes.Equal(appendFolded(nil, []byte(string(r))), appendFolded(nil, []byte(string(other)))) {
+			t.Errorf("%U and %U differ", r, other)
+		}
+	}
+	for _, pair := range [][2]string{{"οδος", "ΟΔΟΣ"}, {"Γιωργος", "ΓΙΩΡΓΟΣ"}, {"STRASSE", "Straße"}, {"MASS", "maſs"}, {"OFFICE", "oﬃce"}, {"5 µs", "5 ΜS"}} {
+		for pad := range 24 {
+			for i, text := range pair {
+				data := strings.Repeat(".", pad) + pair[1-i] + strings.Repeat(".", 23-pad)
+				if !mustMatcher(t, Criteria{Contains: []string{text}}).Contains([]byte(data)) {
+					t.Errorf("%q was not found in %q", text, data)
+				}
+			}
+		}
+	}
+}
+
 func FuzzMatchTexts(f *testing.F) {
+	fold := func(text string) string { return cases.Fold().String(strings.ToLower(text)) }
 	f.Add("ab abc ÉA xyz q1 q2 zz", "..éa..")
 	f.Add("aa ab ac ad ae@[ af", "AZ@[`{ AE@[ 0123456789")
 	f.Add("desk", "a long row that ends with DES\u212a")
@@ -147,7 +169,7 @@ func FuzzMatchTexts(f *testing.F) {
 			return
 		}
 		got := m.Contains([]byte(data))
-		want := slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(strings.ToLower(data), strings.ToLower(text)) })
+		want := slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(fold(data), fold(text)) })
 		if utf8.ValidString(data) && got != want && (want || !strings.Contains(data, `\`)) {
 			t.Fatalf("got %v, want %v", got, want)
 		}

@@ -22,7 +22,10 @@ const (
 )
 
 // fieldMatcher is the part of a Matcher for Criteria.Where.
-type fieldMatcher struct{ searches []fieldSearch }
+type fieldMatcher struct {
+	searches []fieldSearch
+	object   []byte // an OTLP record as JSON
+}
 
 // fieldTest receives every value that a path can mean, including those of duplicate keys.
 type fieldTest struct {
@@ -80,16 +83,26 @@ func (m *fieldMatcher) match(payload []byte, partition bool) (bool, error) {
 	if len(m.searches) == 0 {
 		return false, nil
 	}
-	for i := range m.searches {
-		test := m.searches[i].test
-		test.matched, test.sawArray = false, false
-	}
+	m.reset()
 	if partition {
 		payload = withoutSchemaID(payload)
 	}
 	if !scanObject(payload, m.searches) {
-		return false, checkFieldless(payload)
+		m.reset() // the scan may have offered the start of a broken object
+		return m.matchOTLP(payload)
 	}
+	return m.result()
+}
+
+func (m *fieldMatcher) reset() {
+	for i := range m.searches {
+		test := m.searches[i].test
+		test.matched, test.sawArray = false, false
+	}
+}
+
+// result sums up the objects that were scanned since the last reset.
+func (m *fieldMatcher) result() (bool, error) {
 	var doubt error
 	for i := range m.searches {
 		test := m.searches[i].test

@@ -3,6 +3,7 @@ package rowformat
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 	"unicode/utf8"
 )
 
@@ -17,11 +18,11 @@ const (
 type textProbe struct {
 	first, middle, last uint64 // each byte is repeated, with caseBits set
 	span                int    // from first to last; middle is at half of it
-	// Two letters outside ASCII are i and k in lower case.
-	hasI, hasK bool
+	// aliases start the characters outside ASCII that can match the text's letters, as ß matches ss.
+	aliases [][]byte
 }
 
-// newTextProbe uses the longest part of a text in lower case that only ASCII can match.
+// newTextProbe uses the longest part of a case-folded text that is ASCII.
 func newTextProbe(lower []byte) textProbe {
 	var part []byte
 	for field := range bytes.FieldsFuncSeq(lower, func(r rune) bool { return r >= utf8.RuneSelf }) {
@@ -35,7 +36,7 @@ func newTextProbe(lower []byte) textProbe {
 	span := len(part) - 1
 	repeated := func(c byte) uint64 { return uint64(c)*ones | caseBits }
 	p := textProbe{first: repeated(part[0]), middle: repeated(part[span/2]), last: repeated(part[span]), span: span}
-	p.hasI, p.hasK = bytes.ContainsRune(part, 'i'), bytes.ContainsRune(part, 'k')
+	p.aliases = startsOfAliases(part)
 	return p
 }
 
@@ -47,8 +48,10 @@ func (p *textProbe) excludes(data []byte) bool {
 	}
 	first, middle, last := data[:starts], data[p.span/2:][:starts], data[p.span:][:starts]
 	a, b, c := p.first, p.middle, p.last
+	var seen uint64
 	differences := func(i int) uint64 {
 		word := func(b []byte) uint64 { return binary.LittleEndian.Uint64(b[i:i+wordBytes]) | caseBits }
+		seen |= word(first) | word(last)
 		return (word(first) ^ a) | (word(middle) ^ b) | (word(last) ^ c)
 	}
 	found := below(differences(starts-wordBytes), 1)
@@ -58,6 +61,6 @@ func (p *textProbe) excludes(data []byte) bool {
 	if found&highBits != 0 {
 		return false
 	}
-	mayFoldToASCII := p.hasI && bytes.Contains(data, []byte("\u0130")) || p.hasK && bytes.Contains(data, []byte("\u212a"))
-	return !mayFoldToASCII
+	isASCII := seen&highBits == 0 && p.span <= starts // otherwise first and last leave a gap
+	return isASCII || !slices.ContainsFunc(p.aliases, func(alias []byte) bool { return bytes.Contains(data, alias) })
 }

@@ -7,7 +7,6 @@ import (
 	"math/bits"
 	"slices"
 	"strings"
-	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
 )
@@ -23,7 +22,7 @@ const (
 	hashFactor = 0x9e3779b97f4a7c15
 )
 
-// textSet finds any of many texts in lower case. It is immutable.
+// textSet finds any of many case-folded texts. It is immutable.
 type textSet struct {
 	// texts are sorted, and none starts with another. So only the last one that sorts at or before
 	// some data can be its prefix.
@@ -44,7 +43,7 @@ func newTextSet(texts []string) *textSet {
 	}
 	lower := make([][]byte, len(texts))
 	for i, text := range texts {
-		lower[i] = appendLower(make([]byte, 0, len(text)), []byte(text))
+		lower[i] = appendFolded(make([]byte, 0, len(text)), []byte(text))
 	}
 	slices.SortFunc(lower, bytes.Compare)
 	s := &textSet{texts: lower[:0], shortest: len(lower[0]), leaving: 1}
@@ -134,39 +133,12 @@ func (m *textMatcher) inAnyCase(data []byte) bool {
 	}
 	overlap := utf8.UTFMax * m.set.longest // a letter can be longer in upper case
 	for start := 0; start < len(data); start += foldWindow {
-		m.lower = appendLower(m.lower[:0], data[start:min(start+foldWindow+overlap, len(data))])
+		m.lower = appendFolded(m.lower[:0], data[start:min(start+foldWindow+overlap, len(data))])
 		if m.set.in(m.lower) {
 			return true
 		}
 	}
 	return false
-}
-
-// appendLower is like bytes.ToLower, but keeps invalid UTF-8 and takes ASCII a word at a time.
-func appendLower(dst, b []byte) []byte {
-	for len(b) > 0 {
-		for len(b) >= 8 {
-			w := binary.LittleEndian.Uint64(b)
-			if w&highBits != 0 {
-				break
-			}
-			upper := (w + (0x80-'A')*ones) &^ (w + (0x7f-'Z')*ones) & highBits
-			dst, b = binary.LittleEndian.AppendUint64(dst, w|upper>>2), b[8:]
-		}
-		for stop := max(len(b)-8, 0); len(b) > stop; {
-			r, size := utf8.DecodeRune(b)
-			switch {
-			case 'A' <= r && r <= 'Z':
-				dst = append(dst, b[0]|' ')
-			case size == 1:
-				dst = append(dst, b[0])
-			default:
-				dst = utf8.AppendRune(dst, unicode.ToLower(r))
-			}
-			b = b[size:]
-		}
-	}
-	return dst
 }
 
 // appendUnescaped replaces JSON's escapes, and keeps any other backslash. The result is never longer than b.

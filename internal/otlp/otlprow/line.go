@@ -53,13 +53,13 @@ func (r *Record) AppendLine(dst []byte, options LineOptions) []byte {
 	return r.appendDetails(dst, p)
 }
 
-// appendSeverity appends the line's severity: the sender's text, otherwise the name of the number, otherwise a dash.
+// appendSeverity appends the level that filters use. Without one, it appends the sender's text or a dash.
 func (r *Record) appendSeverity(dst []byte) []byte {
-	if len(r.SeverityText) > 0 {
-		return appendWord(dst, r.SeverityText)
-	}
 	if level := r.Severity(); level != 0 {
 		return append(dst, level.String()...)
+	}
+	if len(r.SeverityText) > 0 {
+		return appendWord(dst, r.SeverityText)
 	}
 	return append(dst, absent)
 }
@@ -95,14 +95,19 @@ func (r *Record) appendDetails(dst []byte, p painter) []byte {
 	if len(r.EventName) > 0 {
 		dst = appendWord(p.key(dst, []byte("event_name")), r.EventName)
 	}
-	for key, value := range r.Attributes.All {
-		dst = value.appendWord(p.key(dst, key))
-	}
+	dst = r.Attributes.appendWords(dst, p)
 	if r.TraceID != nil {
 		dst = hex.AppendEncode(p.key(dst, []byte("trace_id")), r.TraceID)
 	}
 	if r.SpanID != nil {
 		dst = hex.AppendEncode(p.key(dst, []byte("span_id")), r.SpanID)
+	}
+	return dst
+}
+
+func (a Attributes) appendWords(dst []byte, p painter) []byte {
+	for key, value := range a.All {
+		dst = value.appendWord(p.key(dst, key))
 	}
 	return dst
 }

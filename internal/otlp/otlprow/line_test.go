@@ -14,11 +14,13 @@ func TestLine(t *testing.T) {
 	for want, fill := range map[string]func(plog.LogRecord){
 		`2027-01-04T09:30:00.125Z ERROR web payment failed order=17 reason="card declined" trace_id=00000000000000000000000000000001 span_id=ab00000000000000`: typical,
 
-		bare:                                 func(plog.LogRecord) {},
-		"1970-01-01T00:00:02.000Z Err   web": func(r plog.LogRecord) { r.SetObservedTimestamp(2e9); r.SetSeverityText("Err") },
+		bare:                                           func(plog.LogRecord) {},
+		"1970-01-01T00:00:07.000Z ERROR web":           func(r plog.LogRecord) { r.SetSeverityNumber(17); r.SetSeverityText("INFO") },
+		"1970-01-01T00:00:07.000Z audit web":           func(r plog.LogRecord) { r.SetSeverityText("audit") },
+		"1970-01-01T00:00:02.000Z ERROR web":           func(r plog.LogRecord) { r.SetObservedTimestamp(2e9); r.SetSeverityText("Err") },
 		bare + ` a\x1b[2J\n\r\u009b\u202e\xff\x7f"\ z`: func(r plog.LogRecord) { r.Body().SetStr(hostile) },
-		bare + ` é\x00`: func(r plog.LogRecord) { r.Body().SetEmptyBytes().FromRaw([]byte("é\x00")) },
-		bare + ` {"a\u202e":9223372036854775807}`: func(r plog.LogRecord) { r.Body().SetEmptyMap().PutInt("a\u202e", math.MaxInt64) },
+		bare + ` é\x00`:                                func(r plog.LogRecord) { r.Body().SetEmptyBytes().FromRaw([]byte("é\x00")) },
+		bare + ` {"a\u202e":9223372036854775807}`:      func(r plog.LogRecord) { r.Body().SetEmptyMap().PutInt("a\u202e", math.MaxInt64) },
 		bare + ` event_name=login "a=b"="\"\\\n" n=NaN e="" u=null`: func(r plog.LogRecord) {
 			r.SetEventName("login")
 			r.Attributes().PutStr("a=b", "\"\\\n")
