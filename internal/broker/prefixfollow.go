@@ -23,7 +23,7 @@ type PrefixFollow struct {
 	Filter *Filter // may be nil
 	Limit  int     // 0 is no limit
 	Follow bool    // wait for new rows
-	// FromEnd starts with the Tail newest rows of the current epoch, instead of the oldest ones.
+	// FromEnd starts with the last Tail rows, instead of the first ones.
 	FromEnd bool
 	Tail    int
 	// After is a position that an earlier call has sent. It overrides FromEnd.
@@ -34,8 +34,8 @@ type PrefixFollow struct {
 // each stream in order, and the position after them. The first batch is empty, and so are heartbeats.
 // It omits rows that are deleted before it reaches them.
 func (s *Session) FollowPrefix(ctx context.Context, q PrefixFollow, send func(rows [][]Row, position string) error) error {
-	rights, err := s.Rights(access.View)
-	if err := cmp.Or(err, streamops.CheckPrefix(q.Prefix)); err != nil {
+	rights, err := s.rightsToReadPrefix(q.Prefix)
+	if err != nil {
 		return err
 	}
 	f := &prefixFollower{
@@ -62,6 +62,9 @@ func (s *Session) FollowPrefix(ctx context.Context, q PrefixFollow, send func(ro
 			return err
 		}
 	}
+	if f.at.Epoch < f.mustReach && f.left > 0 && !f.StoppedAtTransaction() {
+		return fmt.Errorf("%w: a reshard has not closed epoch %d yet, so newer rows are missing; retry, or see strandline status", ErrUnpublished, f.at.Epoch)
+	}
 	return f.flushOmitted()
 }
 
@@ -76,6 +79,8 @@ type prefixFollower struct {
 	send    func([][]Row, string) error
 	flushed time.Time
 	sentAt  string // the position that was sent then
+
+	mustReach segment.Epoch // the newest epoch in which a tail has counted rows
 }
 
 func startOfEpoch(top *catalog.Topology) *streamops.Receipt {
@@ -123,7 +128,11 @@ func (s *Session) prefixEnds(ctx context.Context, prefix string) (*streamops.Rec
 	if err != nil {
 		return nil, err
 	}
-	ends := startOfEpoch(&tops[len(tops)-1])
+	return s.epochEnds(ctx, prefix, &tops[len(tops)-1])
+}
+
+func (s *Session) epochEnds(ctx context.Context, prefix string, top *catalog.Topology) (_ *streamops.Receipt, err error) {
+	ends := startOfEpoch(top)
 	for i := range ends.Shards {
 		end := &ends.Shards[i]
 		if end.At, err = s.newPrefixTail(tailOptions{prefix: prefix}, nil, ends.Chain(end.Shard), end.At, nil).seekEnd(ctx); err != nil {
@@ -142,22 +151,48 @@ type rowMark struct {
 	time int64
 }
 
-// beforeLastRows returns the position before n rows. Shards have no common order, so timestamps decide between them.
+// beforeLastRows returns the position before the last n rows, which can be in an earlier epoch.
 func (f *prefixFollower) beforeLastRows(ctx context.Context, n int) (*streamops.Receipt, error) {
 	if n > maxPrefixTail {
 		return nil, fmt.Errorf("%w: a prefix's tail is limited to %d rows; use since instead", ErrInvalid, maxPrefixTail)
 	}
-	at, err := f.prefixEnds(ctx, f.options.prefix)
+	tops, err := f.readableEpochs(ctx)
 	if err != nil {
 		return nil, err
 	}
+	var start *streamops.Receipt
+	for i := range slices.Backward(tops) {
+		at, err := f.epochEnds(ctx, f.options.prefix, &tops[i])
+		if err != nil {
+			return nil, err
+		}
+		found, err := f.moveBack(ctx, at, n)
+		if err != nil {
+			return nil, err
+		}
+		if found > 0 {
+			f.mustReach = max(f.mustReach, at.Epoch)
+		}
+		if found > 0 || start == nil {
+			start = at
+		}
+		if n -= found; n == 0 {
+			break
+		}
+	}
+	return start, nil
+}
+
+// moveBack moves an epoch's ends back by up to n rows, and returns their number. Shards have no common order,
+// so timestamps decide between them.
+func (f *prefixFollower) moveBack(ctx context.Context, at *streamops.Receipt, n int) (moved int, err error) {
 	last := make([][]rowMark, len(at.Shards))
 	for i, end := range at.Shards {
 		if last[i], err = f.lastRows(ctx, at.Chain(end.Shard), end.At, n); err != nil {
-			return nil, err
+			return 0, err
 		}
 	}
-	for ; n > 0; n-- {
+	for ; moved < n; moved++ {
 		newest := -1
 		for i, rows := range last {
 			if len(rows) > 0 && (newest < 0 || rows[len(rows)-1].time > last[newest][len(last[newest])-1].time) {
@@ -170,7 +205,7 @@ func (f *prefixFollower) beforeLastRows(ctx context.Context, n int) (*streamops.
 		rest, start := len(last[newest])-1, &at.Shards[newest].At
 		*start, last[newest] = start.In(start.Term, last[newest][rest].seq), last[newest][:rest]
 	}
-	return at, nil
+	return moved, nil
 }
 
 // lastRows returns at least the last n selected rows before end, or all. It reads ever longer parts of the chain, newest first.

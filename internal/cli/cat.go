@@ -54,7 +54,8 @@ func (a *rowCommands) tailCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "tail [STREAM]",
 		Short: "Print the last rows of a stream or prefix",
-		Long:  "The same as cat --tail. With --prefix, the last rows are the newest by timestamp since the last reshard. " + whereRowsComeFrom,
+		Long: "The same as cat --tail. With --prefix, it takes the rows that were appended last to each shard, also before a reshard. " +
+			"Timestamps only decide between shards, so use cat --since to select by time. " + whereRowsComeFrom,
 	}
 	cmd.Flags().IntVarP(&r.tail, "lines", "n", 10, "start this many rows before the end")
 	lines := cmd.Flags().Lookup("lines")

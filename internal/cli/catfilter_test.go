@@ -96,7 +96,7 @@ func TestFiltersOnEveryRoute(t *testing.T) {
 		}
 	}
 	page := readDecoded(t, a.url+"/v1/streams/web/rows?severity=error&paged=true&limit=1", "")
-	if !strings.Contains(page, `ERROR web web-400; TimeOut","severity":17}`) || !strings.Contains(page, `"rows":400,"more":true`) {
+	if !strings.Contains(page, `ERROR web web-400; TimeOut","records":1,"severity":17,`) || !strings.Contains(page, `"rows":400,"more":true`) {
 		t.Errorf("a page of decoded rows: %s", page)
 	}
 }

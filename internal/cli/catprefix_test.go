@@ -4,7 +4,9 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -63,5 +65,49 @@ func TestReaderRefersOTLPToAWriter(t *testing.T) {
 	stopOnError(t, errors.Join(err, resp.Body.Close()))
 	if resp.StatusCode != http.StatusNotFound || !strings.Contains(string(body), "to a writer") {
 		t.Errorf("OTLP at a reader: %s: %s", resp.Status, body)
+	}
+}
+
+func TestTailOfAPrefixCrossesReshards(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for i, rows := range []string{"a\nb\nc\n", "", "d\n"} {
+		cli(t, "", "topology", "set", "--shards", strconv.Itoa(i+1), "--dir", dir).want(t, exitOK)
+		if rows != "" {
+			up := startUp(t, dir)
+			cli(t, rows, "append", "p/1", "--server", up.url).want(t, exitOK)
+			up.end(t)
+		}
+	}
+	up := startUp(t, dir)
+	cli(t, "e\n", "append", "p/1", "--server", up.url).want(t, exitOK)
+	for _, where := range [][]string{{"--dir", dir}, {"--server", up.url}} {
+		for args, want := range map[string]string{
+			"-n 0": "", "-n 2": "de", "-n 4": "bcde", "-n 9": "abcde", "--contains b": "b", "-f -n 3 --limit 3": "cde",
+		} {
+			cli(t, "", with(strings.Fields("tail --prefix p/ --format raw "+args), where...)...).wantRows(t, want, false)
+		}
+	}
+}
+
+func TestReadsExplainTheirRefusals(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	created := cli(t, "", "token", "new", "team", "--scopes", "read,append", "--streams", "a/")
+	token, entry, _ := strings.Cut(strings.TrimSpace(created.out), "\n")
+	from, tokens := filepath.Join(dir, "token"), filepath.Join(dir, "tokens")
+	stopOnError(t, errors.Join(os.WriteFile(from, []byte(token+"\n"), 0o600), os.WriteFile(tokens, []byte(entry+"\n"), 0o600)))
+	up := startUp(t, t.TempDir(), "--shards", "1", "--token-file", tokens)
+	anonymous := []string{"--server", up.url}
+	team := with(anonymous, "--token-from", from)
+	cli(t, "x\n", with(team, "append", "a/1")...).want(t, exitOK)
+	for _, command := range []string{"cat", "tail"} {
+		cli(t, "", with(team, command, "--prefix", "b/")...).want(t, exitFailed, "limited", "a/")
+		cli(t, "", with(team, command, "--prefix", "a")...).wantRows(t, "a/1 x", false)
+		cli(t, "", with(team, command, "a/1", "--format", "logs", "--json")...).want(t, exitUsage, "--json")
+	}
+	cli(t, "", with(team, "consume", "a/1", "--name", "c", "--format", "logs")...).want(t, exitOK, "x")
+	for _, args := range []string{"cat a/1", "tail --prefix a/", "streams", "append a/1", "consume a/1 --name c", "export --prefix a/ --to " + t.TempDir()} {
+		cli(t, "x\n", with(strings.Fields(args), anonymous...)...).want(t, exitFailed, "--token-from")
 	}
 }

@@ -102,6 +102,9 @@ func (r *readFlags) check(a *rowCommands, cmd *cobra.Command) (err error) {
 	if f.Changed("format") && r.ndjson && r.format != rowformat.Envelope {
 		return usage("--ndjson means --format envelope; use only one of them")
 	}
+	if a.json && r.format == rowformat.Logs && a.typed(cmd, "json") {
+		return usage("--format logs prints text and cannot be used with --json; for JSON, use --format otlp-json")
+	}
 	if !f.Changed("format") && (r.ndjson || a.json) {
 		r.format = rowformat.Envelope
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -157,8 +158,16 @@ func asked(err error) error {
 		return fmt.Errorf("%w; see strandline status, or use --published to read without those rows", err)
 	case errors.Is(err, client.ErrUnreachable):
 		return fmt.Errorf("%w; is strandline up or writer running there?", err)
+	case lacksValidToken(err):
+		return fmt.Errorf("%w; pass a token with --token-from FILE, or set %s", err, tokenVariable)
 	}
 	return err
+}
+
+// lacksValidToken reports whether a server wants a token, and the error does not name the flag for it yet.
+func lacksValidToken(err error) bool {
+	p, ok := errors.AsType[*client.Problem](err)
+	return ok && p.Status == http.StatusUnauthorized && !strings.Contains(err.Error(), "--token-from")
 }
 
 // afterHandshake is what to do where a server did not let this process in.

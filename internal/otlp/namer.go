@@ -3,6 +3,8 @@ package otlp
 import (
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"go.opentelemetry.io/collector/pdata/pcommon"
 
@@ -82,11 +84,20 @@ func (n *namer) withinToken(name string) string {
 	if strings.HasPrefix(prefix, n.template.prefix) && name != n.template.prefix {
 		rest = strings.TrimPrefix(name, n.template.prefix)
 	}
-	moved := nameUnder(prefix, rest)
-	if segment.CheckStream(moved) != nil {
-		return name // the prefix leaves no room, so the append is refused as forbidden
+	for _, start := range [...]string{withSeparator(prefix), prefix} {
+		if moved := nameUnder(start, rest); segment.CheckStream(moved) == nil {
+			return moved
+		}
 	}
-	return moved
+	return name // the prefix leaves no room, so the append is refused as forbidden
+}
+
+// withSeparator adds a slash to a prefix that ends within a word.
+func withSeparator(prefix string) string {
+	if last, _ := utf8.DecodeLastRuneInString(prefix); unicode.In(last, unicode.Letter, unicode.Number, unicode.Mark) {
+		return prefix + "/"
+	}
+	return prefix
 }
 
 // tokenPrefix prefers a prefix under the template's, so that one export or retention rule still covers

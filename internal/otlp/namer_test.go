@@ -47,6 +47,8 @@ func TestStreamsFromATemplateAndAToken(t *testing.T) {
 		{template: "{service.name}", allowed: access.Prefixes{"a/", "shop/"}, service: "shop/api", want: "shop/api"},
 		{template: "{service.name}", allowed: access.Prefixes{"topics/web-", "web/"}, service: "api", want: "web/api"},
 		{template: "{service.name}", allowed: access.Prefixes{longPrefix}, service: "api", want: "api"},
+		{template: teamTemplate, allowed: access.Prefixes{"logs/te"}, namespace: "a", service: "web", want: "logs/te/a/web"},
+		{template: "{service.name}", allowed: access.Prefixes{"team-"}, service: "web", want: "team-web"},
 		{template: teamTemplate, allowed: access.Prefixes{"team/"}, namespace: "shop", service: "api", want: "team/logs/shop/api"},
 		{template: teamTemplate, allowed: access.Prefixes{"logs/shop/"}, namespace: "shop", service: "api", want: "logs/shop/api"},
 		{template: teamTemplate, allowed: access.Prefixes{"a/", "logs/team/"}, namespace: "shop", service: "api", want: "logs/team/shop/api"},
