@@ -43,24 +43,12 @@ func (s *Session) ReadPrefix(ctx context.Context, q PrefixRead) iter.Seq2[Row, e
 	return s.prefixRows(ctx, q, func(r *prefixRead) error { return withPrefixAdvice(r.run(ctx)) })
 }
 
-// rightsToReadPrefix refuses a prefix under which the caller can read no stream, because an empty result would look complete.
-func (s *Session) rightsToReadPrefix(prefix string) (access.Rights, error) {
+func (s *Session) prefixRows(ctx context.Context, q PrefixRead, run func(*prefixRead) error) iter.Seq2[Row, error] {
 	rights, err := s.Rights(access.View)
 	if err != nil {
-		return rights, err
+		return failed(err)
 	}
-	if err := streamops.CheckPrefix(prefix); err != nil {
-		return rights, err
-	}
-	if len(rights.Streams.Within(prefix)) == 0 {
-		return rights, s.CheckStream(rights, access.View, prefix)
-	}
-	return rights, nil
-}
-
-func (s *Session) prefixRows(ctx context.Context, q PrefixRead, run func(*prefixRead) error) iter.Seq2[Row, error] {
-	rights, err := s.rightsToReadPrefix(q.Prefix)
-	if err != nil {
+	if err := streamops.CheckPrefix(q.Prefix); err != nil {
 		return failed(err)
 	}
 	filter, limit := q.Filter, q.Limit

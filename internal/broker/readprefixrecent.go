@@ -22,16 +22,16 @@ type Recent struct {
 // RecentRows reads only the unpublished part of ReadPrefix, and reports where it ends.
 func (s *Session) RecentRows(ctx context.Context, q PrefixRead) (Recent, error) {
 	recent := Recent{Ends: map[segment.Chain]segment.Seq{}}
-	chains, err := s.catalog.Chains(ctx)
-	if err != nil {
-		return recent, err
-	}
-	tops, err := s.catalog.Topologies(ctx)
-	if err != nil {
-		return recent, err
-	}
 	var current segment.Chain
 	rows := s.prefixRows(ctx, q, func(r *prefixRead) error {
+		chains, err := s.catalog.Chains(ctx)
+		if err != nil {
+			return err
+		}
+		tops, err := s.catalog.Topologies(ctx)
+		if err != nil {
+			return err
+		}
 		for i := range chains {
 			top := catalog.EpochIn(tops, chains[i].Epoch)
 			if chains[i].Closed || top == nil || top.State == catalog.TopologyOpening {

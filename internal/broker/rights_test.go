@@ -74,6 +74,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"ResetPrefixCursor":  {NamesStreams, access.Admin, func(s *Session) error { return s.ResetPrefixCursor(ctx, prefixID, true) }},
 		"RemovePrefixCursor": {NamesStreams, access.Admin, func(s *Session) error { return s.RemovePrefixCursor(ctx, prefixID) }},
 		"FollowPrefix":       {TakesPrefix, access.View, func(s *Session) error { return s.FollowPrefix(ctx, PrefixFollow{}, nil) }},
+		"RecentRows":         {TakesPrefix, access.View, func(s *Session) error { return sitetest.ErrOf(s.RecentRows(ctx, PrefixRead{})) }},
 		"TailPrefixOwned": {TakesPrefix, access.View, func(s *Session) error {
 			_, rows := s.TailPrefixOwned(ctx, "", 0, Range{}, 0)
 			return firstErr(rows)

@@ -102,7 +102,7 @@ func TestReadsExplainTheirRefusals(t *testing.T) {
 	team := with(anonymous, "--token-from", from)
 	cli(t, "x\n", with(team, "append", "a/1")...).want(t, exitOK)
 	for _, command := range []string{"cat", "tail"} {
-		cli(t, "", with(team, command, "--prefix", "b/")...).want(t, exitFailed, "limited", "a/")
+		cli(t, "", with(team, command, "--prefix", "b/")...).wantRows(t, "", false) // filtered, like a list
 		cli(t, "", with(team, command, "--prefix", "a")...).wantRows(t, "a/1 x", false)
 		cli(t, "", with(team, command, "a/1", "--format", "logs", "--json")...).want(t, exitUsage, "--json")
 	}

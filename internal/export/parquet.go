@@ -80,8 +80,8 @@ const (
 // parquetEncoder writes whole columns, which needs no reflection and no allocation per row.
 type parquetEncoder struct {
 	out          io.Writer
-	buffer       *bufio.Writer // between writer and out
-	writer       *parquet.Writer
+	buffer       *bufio.Writer                    // between writer and out
+	writer       *parquet.GenericWriter[struct{}] // it gets columns, so its row type is unused
 	schema       columns
 	firstDerived int       // the leaf column
 	groupStart   int64     // the file's size before the open row group
@@ -112,7 +112,7 @@ func newParquetEncoder(out io.Writer, schema columns, derived []field) *parquetE
 		}
 	}
 	e := &parquetEncoder{out: out, buffer: bufio.NewWriter(out), schema: schema}
-	e.writer = parquet.NewWriter(e.buffer, append(options, parquetSchema(schema, derived))...)
+	e.writer = parquet.NewGenericWriter[struct{}](e.buffer, append(options, parquetSchema(schema, derived))...)
 	e.firstDerived = len(e.writer.ColumnWriters()) - len(derived)
 	return e
 }

@@ -106,7 +106,7 @@ func (s *spill) writeBlock(q *spillQueue) error {
 	b = binary.LittleEndian.AppendUint32(b, q.last.length)
 	b = binary.LittleEndian.AppendUint32(b, crc32.ChecksumIEEE(q.buffer))
 	b = slices.Grow(b, s2.MaxEncodedLen(len(q.buffer)))
-	s.block = b[:len(b)+len(s2.Encode(b[len(b):cap(b)], q.buffer))]
+	s.block = b[:len(b)+len(s2.EncodeSnappy(b[len(b):cap(b)], q.buffer))]
 	q.last, q.buffer = blockRef{s.size, uint32(len(s.block))}, q.buffer[:0]
 	s.size += int64(len(s.block))
 	_, err := s.out.Write(s.block)

@@ -55,7 +55,7 @@ func (s *streamSet) members(subset *streamSet) []byte {
 		i, _ := slices.BinarySearch(s.hashes, h)
 		bitmap[i/8] |= 1 << (i % 8)
 	}
-	return bytes.Clone(s2.Encode(nil, bitmap))
+	return bytes.Clone(s2.EncodeSnappy(nil, bitmap))
 }
 
 // streamList records which streams the data files of a commit have, so that no run needs the files to tell.
@@ -68,7 +68,7 @@ type streamList struct {
 // listedFile is zero for a lost file.
 type listedFile struct {
 	Folder string `json:"folder,omitempty"`
-	// Members has one bit for each of the list's streams, compressed with S2.
+	// Members has one bit for each of the list's streams, compressed with Snappy.
 	Members []byte `json:"members,omitempty"`
 }
 

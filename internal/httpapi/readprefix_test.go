@@ -370,16 +370,13 @@ func TestPrefixReadFailsOnlyForItsOwnLostRows(t *testing.T) {
 func TestPrefixReadStaysWithinTheToken(t *testing.T) {
 	x := newTeams(t)
 	all := append(x.fill("shared", "a/p", "b/p", "c/p"), x.fill("local", "a/u", "b/u")...)
-	for _, c := range []struct{ token, prefix, teams string }{{"a", "", "ac"}, {"a", "c", "c"}, {"b", "", "b"}, {"viewer", "", "abc"}} {
+	for _, c := range []struct{ token, prefix, teams string }{{"a", "", "ac"}, {"a", "c", "c"}, {"a", "b/", ""}, {"b", "", "b"}, {"viewer", "", "abc"}} {
 		body := x.want(200, c.token, "GET /v1/rows?prefix="+c.prefix, "")
 		for _, name := range all {
 			if strings.Contains(body, `"`+name+`"`) != strings.Contains(c.teams, name[:1]) || strings.Contains(body, `"error"`) {
 				t.Fatalf("%+v is wrong about %s:\n%s", c, name, body)
 			}
 		}
-	}
-	for _, query := range []string{"prefix=b/", "prefix=absent/", "prefix=b/&tail=1"} {
-		x.want(403, "a", "GET /v1/rows?"+query, "")
 	}
 	if body := x.want(200, "a", "GET /v1/rows?prefix=&shard=0&from=1.1", ""); strings.Contains(body, "b/") || !strings.Contains(body, "a/u") {
 		t.Errorf("the request between writers returned:\n%s", body)
