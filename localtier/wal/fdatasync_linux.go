@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"runtime"
 	"sync/atomic"
 	"syscall"
 )
@@ -13,10 +14,10 @@ var syncsInFlight atomic.Int32
 // An ordinary system call keeps one of the GOMAXPROCS processors until the runtime's monitor
 // notices, which can take 10 ms. Syncs are usually shorter, so a few busy shards would hold every
 // processor while the cores are idle. A lone sync of a log that is not busy keeps its processor,
-// which saves a thread wake-up.
+// which saves a thread wake-up, unless it is the only one: no append could then join the next sync.
 func fdatasync(fd uintptr, busy bool) error {
 	defer syncsInFlight.Add(-1)
-	if syncsInFlight.Add(1) == 1 && !busy {
+	if syncsInFlight.Add(1) == 1 && !busy && runtime.GOMAXPROCS(0) > 1 {
 		return syscall.Fdatasync(int(fd))
 	}
 	if errno := fdatasyncWithoutProcessor(fd); errno != 0 {
