@@ -42,7 +42,7 @@ func TestConsoleShowsAndFiltersLogs(t *testing.T) {
 		const shown = `[...document.querySelectorAll(".row:not([hidden]) .line")].map(e => e.textContent).join("\n")`
 		tab.Until(fmt.Sprintf(`%s === %q && !document.querySelector("main u")`, shown, strings.Join(lines, "\n")))
 	}
-	const failed, slow = `ERRORweb <u>timeout</u>\n\x1b[2Jat main`, "Warningweb slow disk"
+	const failed, slow = `ERRORweb <u>timeout</u>\n\x1b[2Jat main`, "WARNweb slow disk"
 
 	// The matches are older than the newest page, so only the server can find them.
 	send("ERROR <u>timeout</u>\n\x1b[2Jat main", "Warning slow disk", "INFO timeout is 5s", " no level")
