@@ -16,6 +16,11 @@ func (w *Writer) StreamEnds(ctx context.Context, shard segment.Shard, from segme
 	if err != nil {
 		return nil, 0, err
 	}
+	if s.visible.indexLags() {
+		s.number.Lock() // its holder is about to queue those rows in the index
+		s.index.settle()
+		s.number.Unlock()
+	}
 	if _, next, err = s.localSpan(); err != nil {
 		return nil, 0, err
 	}

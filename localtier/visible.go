@@ -40,6 +40,15 @@ func (v *visibility) next() segment.Seq {
 	return v.index.visibleNext(shared)
 }
 
+// indexLags reports whether the index lacks a shared row. An append hands its frame to the log before the
+// index, so the frame can be synced and mirrored in between.
+func (v *visibility) indexLags() bool {
+	v.progress.mu.Lock()
+	shared := v.sharedNextLocked()
+	v.progress.mu.Unlock()
+	return v.last()+1 < shared
+}
+
 func (v *visibility) last() segment.Seq { return max(v.next(), 1) - 1 }
 
 // limit makes a reader end with the visible rows.
