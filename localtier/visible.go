@@ -26,26 +26,24 @@ type visibility struct {
 	unreadable func() error // why the shard serves no rows, or nil
 }
 
-// sharedNextLocked returns the seq after the published and mirrored rows. The progress lock is held.
-func (v *visibility) sharedNextLocked() segment.Seq {
+// sharedNext returns the seq after the published and mirrored rows.
+func (v *visibility) sharedNext() segment.Seq {
+	v.progress.mu.Lock()
+	defer v.progress.mu.Unlock()
 	return max(v.progress.row.NextSeq, v.mirror.NextLocked(), 1)
 }
 
 // next returns the seq after the last row that a reader may get from this disk.
 func (v *visibility) next() segment.Seq {
-	v.progress.mu.Lock()
-	shared := v.sharedNextLocked()
-	v.progress.mu.Unlock()
-	v.index.settle() // second, so that the index has every shared row
+	shared := v.sharedNext()
+	v.index.settle() // second, so that the index has every shared row that is queued in it; see indexLags
 	return v.index.visibleNext(shared)
 }
 
 // indexLags reports whether the index lacks a shared row. An append hands its frame to the log before the
 // index, so the frame can be synced and mirrored in between.
 func (v *visibility) indexLags() bool {
-	v.progress.mu.Lock()
-	shared := v.sharedNextLocked()
-	v.progress.mu.Unlock()
+	shared := v.sharedNext()
 	return v.last()+1 < shared
 }
 
@@ -90,9 +88,7 @@ func (v *visibility) await(ctx context.Context, seq segment.Seq) error {
 func (v *visibility) awaitShared(ctx context.Context, seq segment.Seq) (next segment.Seq, _ error) {
 	never := func() <-chan struct{} { return nil }
 	err := v.until(ctx, never, func() bool {
-		v.progress.mu.Lock()
-		defer v.progress.mu.Unlock()
-		next = v.sharedNextLocked()
+		next = v.sharedNext()
 		return next > seq
 	})
 	return next, err

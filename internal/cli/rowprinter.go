@@ -86,7 +86,8 @@ func (p *rowPrinter) withToken(token, stream string, row *coldload.Row) error {
 
 // verbatim reports whether printing a row is the same as calling line.
 func (p *rowPrinter) verbatim() bool {
-	return p.enc == nil && (p.format == rowformat.Lines && !p.escape || p.format == rowformat.Raw)
+	plainLines := p.format == rowformat.Lines && !p.escape
+	return p.enc == nil && (plainLines || p.format == rowformat.Raw)
 }
 
 // line prints a payload, after its stream if the rows are of many.

@@ -50,7 +50,7 @@ func (p Partitioning) folder(n period) string {
 	return folder
 }
 
-// anyFolderGlob stands for a folder that is no longer known.
+// anyFolderGlob matches a folder that is no longer known.
 func (p Partitioning) anyFolderGlob() string {
 	switch p {
 	case ByDay:

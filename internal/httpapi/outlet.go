@@ -113,7 +113,8 @@ type outlet struct {
 // heartbeat, so that it is mostly rows.
 func (o *outlet) passed(last segment.Token) {
 	o.omitted = last
-	if o.marked || o.events || o.filter.NoSeverity() && !o.toldNoSeverity {
+	mustWarn := o.filter.NoSeverity() && !o.toldNoSeverity
+	if o.marked || o.events || mustWarn {
 		o.appendPosition()
 	}
 }

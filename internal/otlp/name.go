@@ -16,7 +16,7 @@ const (
 	mappedText = 150
 	// mappedHash is how many bytes of its hash the name shows.
 	mappedHash = 8
-	// missingValue stands for an attribute that a record lacks, if it has another of the template's.
+	// missingValue replaces an attribute that a record lacks, if it has another of the template's.
 	missingValue = "unknown"
 )
 

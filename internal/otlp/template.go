@@ -48,7 +48,7 @@ func ParseTemplate(text string) (Template, error) {
 	case len(fixed) > maxTemplateText:
 		return Template{}, fmt.Errorf("the text outside the braces has %d bytes, at most %d", len(fixed), maxTemplateText)
 	}
-	// Any value stands in for the attributes, because only the fixed text can be at fault.
+	// Any value can replace the attributes, because only the fixed text can be at fault.
 	if err := segment.CheckStream(t.prefix + strings.Repeat("x", min(len(t.fields), 1)) + fixed[len(t.prefix):]); err != nil {
 		return Template{}, fmt.Errorf("it gives no valid stream name: %w", err)
 	}

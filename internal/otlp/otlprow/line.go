@@ -10,7 +10,7 @@ import (
 const (
 	// severityWidth aligns the lines of the common levels.
 	severityWidth = len("ERROR")
-	// absent stands for a missing severity or service, so that the body is always the fourth field.
+	// absent replaces a missing severity or service, so that the body is always the fourth field.
 	absent = '-'
 	// maxServiceBytes bounds what is repeated for each record of a resource.
 	maxServiceBytes = 256
