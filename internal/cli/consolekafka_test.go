@@ -36,7 +36,7 @@ func (b *roundRobin) respondWith(suffix, body string) {
 func TestConsoleBrowsesTopics(t *testing.T) {
 	t.Parallel()
 	tab := browsertest.Start(t)
-	downloads, tier := tab.SaveDownloads(), with(shared(t), "--segment-age", "1h", "--kafka", "127.0.0.1:0")
+	tier := with(shared(t), "--segment-age", "1h", "--kafka", "127.0.0.1:0")
 	a, b := startWriter(t, tier, t.TempDir(), "--shards", "0-1"), startWriter(t, tier, t.TempDir(), "--shards", "2-3")
 	front := newRoundRobin(t, a.url, b.url)
 	run := func(stdin string, args ...string) {
@@ -45,7 +45,7 @@ func TestConsoleBrowsesTopics(t *testing.T) {
 	}
 	open := func(fragment string) { tab.Open(front.url + "/#" + fragment) }
 	open("topics")
-	tab.See("No topics.")
+	tab.See("No topics. Produce a record to 127.0.0.1:", "strandline topics create NAME --server "+front.url)
 	open("groups")
 	tab.See("No consumer groups.")
 	open("topic?name=orders")
@@ -77,6 +77,9 @@ func TestConsoleBrowsesTopics(t *testing.T) {
 	tab.Until(`location.hash === "#topic?name=orders&partition=0&offset=120"`)
 	tab.Submit("place", "2026-01-02 00:07")
 	seeRows(tab, 7, 106)
+	downloadOffsets(t, tab, "10", "20", numberedRows(10, 20))
+	downloadOffsets(t, tab, "100", "", numberedRows(100, 149))
+	downloadOffsets(t, tab, "0", "0", numberedRows(0, 0))
 	open("topic?name=orders&partition=2&offset=9")
 	seeRows(tab, 169, 169)
 	tab.Submit("partition", "3")
@@ -95,6 +98,7 @@ func TestConsoleBrowsesTopics(t *testing.T) {
 	front.respondWith("/rows", `{"stream":"topics/orders/3","epoch":1,"seq":999,"ts":"2026-01-02T00:00:00Z",`+large+`,"payload":"far"}`+"\n"+`{"end":true}`)
 	tab.Submit("place", "9007199254740992")
 	tab.See("The next record has offset 9007199254740993")
+	downloads := tab.SaveDownloads()
 	tab.Submit("last", "")
 	eventually(t, "the download has the exact offset", func() bool {
 		file, _ := os.ReadFile(filepath.Join(downloads, "topics_orders_3.ndjson")) // it gets this name once it is complete
@@ -112,6 +116,30 @@ func TestConsoleBrowsesTopics(t *testing.T) {
 	seeMatch(tab, `Partitions 100–102 of 103.*Partition 102 `)
 	open("topic?name=orders&partition=103")
 	tab.See("no partition 103")
+
+	// An open page follows its topic's creation, first record, changes and deletion.
+	open("topic?name=brief")
+	tab.Until(`document.querySelector(".error:not([hidden])").textContent.includes("brief")`)
+	tab.See("strandline topics list --server " + front.url)
+	run("", "topics", "create", "brief", "--partitions", "2")
+	seeMatch(tab, `No records\.`)
+	run(numberedRows(1, 1), "append", "topics/brief/1")
+	seeRows(tab, 1, 1)
+	tab.Submit("partition", "1")
+	tab.Click("Live tail")
+	run("", "topics", "alter", "brief", "--set", "retention.ms=3600000", "--yes")
+	seeMatch(tab, `Retention 60 min.*Waiting for new records`)
+	run("", "topics", "delete", "brief", "--yes")
+	tab.Until(`document.querySelector(".error:not([hidden])") && !document.querySelector(".tile, .tabs, .row, .state")`)
+}
+
+// downloadOffsets downloads a range of partition 0 of the topic orders, which the page must show.
+func downloadOffsets(t *testing.T, tab *browsertest.Tab, first, last, want string) {
+	t.Helper()
+	downloads := tab.SaveDownloads()
+	tab.Until(fmt.Sprintf(`(document.getElementsByName("first")[0].value = %q) || true`, first))
+	tab.Submit("last", last)
+	checkDownload(t, filepath.Join(downloads, "topics_orders_0.ndjson"), want)
 }
 
 func TestConsoleShowsGroupsAndTransactions(t *testing.T) {
@@ -151,6 +179,10 @@ func TestConsoleShowsGroupsAndTransactions(t *testing.T) {
 	tab.Click("Newest")
 	seeRows(tab, 1, 6)
 	tab.See("1 offset compacted, aborted or skipped", "stopped at an open Kafka transaction")
+	tab.Click("Download a range")
+	tab.Until(`document.getElementsByName("first")[0].value === "0" && document.getElementsByName("last")[0].value === "6"`)
+	downloadOffsets(t, tab, "3", "5", numberedRows(4, 5)) // offset 5 was aborted
+	downloadOffsets(t, tab, "5", "6", numberedRows(6, 6))
 	tab.Open(front.url + "/#stream?name=topics/orders/0&from=start")
 	seeMatch(tab, `6 rows, .*stopped at an open Kafka transaction`)
 
@@ -164,6 +196,12 @@ func TestConsoleShowsGroupsAndTransactions(t *testing.T) {
 	tab.Click("Largest lag first")
 	tab.Click("Next page")
 	seeMatch(tab, `51–100 of 10,000\D*wide 9949 – none `)
+
+	front.intercept.Store(nil)
+	tab.Open(front.url + "/#group?name=done")
+	seeMatch(tab, `Lag in records.*orders 0 – 5 `)
+	cli(t, "", "groups", "delete", "done", "--server", up.url).want(t, exitOK)
+	tab.Until(`document.querySelector(".error:not([hidden])") && !document.querySelector(".tile, .tabs, table, .chart")`)
 
 	status := string(fetchOK(t, http.MethodGet, up.url+"/v1/status?objects=false", "", ""))
 	front.respondWith("/v1/status", `{"volumes":[{"id":"v","address":"gone","writer_dead":true}],`+status[1:])

@@ -3,7 +3,7 @@ import { withQuery } from "./dom.js";
 import { sum } from "./format.js";
 
 const SILENCE_MS = 40_000; // a follow sends a heartbeat every 15 s
-const POLL_SILENCE_MS = 15_000; // for the status and metrics, which detects a hung server
+const POLL_SILENCE_MS = 15_000; // for the status, metrics and liveness, which detects a hung server
 const WRITER_TIMEOUT_MS = 3000; // how long a status waits for another writer
 
 export class Disconnected extends Error {}
@@ -31,7 +31,7 @@ async function* chunks(path, params, signal, onHeaders, extraHeaders) {
   const headers = { "Strandline-End-Marker": "true", ...extraHeaders };
   if (token.get()) headers.Authorization = `Bearer ${token.get()}`;
   const request = new AbortController();
-  const watch = () => setTimeout(() => request.abort(), ["v1/status", "metrics"].includes(path) ? POLL_SILENCE_MS : SILENCE_MS);
+  const watch = () => setTimeout(() => request.abort(), ["v1/status", "metrics", "healthz"].includes(path) ? POLL_SILENCE_MS : SILENCE_MS);
   let timer = watch();
   try {
     const response = await fetch(withQuery(path, params), { headers, cache: "no-store", signal: AbortSignal.any([signal, request.signal]) });

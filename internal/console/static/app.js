@@ -1,6 +1,7 @@
 // Routing, sign-in and themes. A view's whole state is in the URL fragment.
 import { token } from "./api.js";
 import { auditor } from "./auditor.js";
+import { setRole } from "./commands.js";
 import { cursors } from "./cursors.js";
 import { card, code, field, form, h, link, note } from "./dom.js";
 import { group, groups } from "./groups.js";
@@ -65,6 +66,7 @@ function route() {
   if (!role) {
     return show(page.once(async () => {
       role = await identify(page.api);
+      setRole(role);
       $("#role").textContent = `${role === "limited" ? "limited token" : role} · ${location.host}`;
       route();
     }));
@@ -74,10 +76,13 @@ function route() {
     a.hidden = unavailable[role]?.includes(a.hash.slice(1));
     a.ariaCurrent = a.hash === `#${tab}` ? "page" : null;
   }
-  if (!views.has(name) || unavailable[role]?.some((view) => view === tab || view === name)) {
-    const why = limited ? "This token covers only some streams, so it has no such view. " : `This ${role} process has no such view. `;
-    return show(h("h1", {}, "Not available"), note(why, link(`Open the ${home}`, home), "."));
+  const notShown = (title, why) => show(h("h1", {}, title), note(why, " ", link(`Open the ${home}`, home), "."));
+  if (!views.has(name)) return notShown("Page not found", "The console has no page at this address.");
+  if (unavailable[role]?.some((view) => view === tab || view === name)) {
+    return notShown("Not available", limited ? "This page needs a token for all streams, and yours covers only some."
+      : `This address belongs to ${role === "cache" ? "an object cache" : "an auditor"}, which does not serve this page. Use the console of a writer or reader.`);
   }
+  page.watchConnection();
   show(views.get(name)(page, role));
 }
 

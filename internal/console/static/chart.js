@@ -1,5 +1,5 @@
 import { h, svg } from "./dom.js";
-import { duration, number, sum } from "./format.js";
+import { clock, duration, number, sum } from "./format.js";
 
 const KEPT_SECONDS = 300;
 const MIN_SECONDS = 30; // the narrowest time axis
@@ -44,7 +44,6 @@ export class Series {
 }
 
 const GAP_MS = 100_000; // more than three of the server's samples
-const clock = (time) => new Date(time).toISOString().slice(11, 19);
 
 // Draws one field of timed points, from zero to its peak. Each point has a tooltip.
 export function timeChart(points, now, field, format) {

@@ -1,13 +1,14 @@
 import { Series } from "./chart.js";
-import { badge, card, code, filterField, h, link, note, pager, patch, table, tile, tiles } from "./dom.js";
-import { contains, count, duration, number, position, sum, timestamp } from "./format.js";
+import { command } from "./commands.js";
+import { badge, card, filterField, h, link, note, pager, patch, table, tile, tiles } from "./dom.js";
+import { contains, count, duration, number, position, qualified, sum, timestamp } from "./format.js";
 import { totalLagTile } from "./lag.js";
 
 const PAGE = 500;
 
 const keyOf = (c) => JSON.stringify([c.stream, c.prefix, c.name]);
 const isPrefix = (c) => c.prefix !== undefined;
-export const lag = (c) => [(c.estimated ? "≈ " : "") + count(c.lag, "row"), c.trimmed && [" ", badge("needs reset", "warn")]];
+export const lag = (c) => [qualified(count(c.lag, "row"), { estimated: c.estimated }), c.trimmed && [" ", badge("needs reset", "warn")]];
 
 // LagHistory holds a Series for each cursor of the latest poll.
 export class LagHistory {
@@ -40,7 +41,7 @@ function shardConsumers(status) {
   const rows = [...Map.groupBy(all, (c) => c.name)].map(([name, parts]) => {
     const worst = parts.reduce((a, b) => (b.lag > a.lag ? b : a));
     const exact = parts.every(({ chain }) => chain.local || chain.closed);
-    return [h("span", { class: "name" }, name), number(parts.length), worst.lag ? worst.chain.label : "–", (exact ? "" : "≥ ") + count(sum(parts, (c) => c.lag), "row")];
+    return [h("span", { class: "name" }, name), number(parts.length), worst.lag ? worst.chain.label : "–", qualified(count(sum(parts, (c) => c.lag), "row"), { partial: !exact })];
   });
   return rows.length > 0 && card("Shard consumers", table(["Consumer", ">Shards", ">Slowest shard", ">Lag"], rows));
 }
@@ -53,7 +54,7 @@ function transactionTable(open) {
     [t.age_seconds > t.timeout_seconds && [badge("overdue", "warn"), " "], duration(t.age_seconds)], duration(t.timeout_seconds),
   ]);
   return rows.length > 0 && card("Open Kafka transactions", table(["Transactional ID", "Topics", "Groups", ">Partitions", ">Age", ">Timeout"], rows),
-    note(`${number(open.length)} open, oldest first. Readers of committed records wait for them. See `, code("strandline transactions"), "."));
+    note(`${number(open.length)} open, oldest first. Readers of committed records wait for them. See `, command("transactions list"), "."));
 }
 
 export function cursors(page) {
@@ -72,7 +73,7 @@ export function cursors(page) {
     return [
       tile("Cursors", number(all.length), `${found.next || params.after ? "On this page, " : ""}${number(all.filter((c) => c.lag).length)} with lag`),
       tile("Need a reset", number(stuck),
-        stuck ? ["Unread rows were deleted. See ", code("strandline cursors reset")] : "No cursor is at a deleted row"),
+        stuck ? ["Unread rows were deleted. Use ", command("cursors reset STREAM CURSOR --to start")] : "No cursor is at a deleted row"),
     ];
   });
   return [h("h1", {}, "Cursors"), tiles(state, h("div", { class: "wide" }, totalLagTile(page))),

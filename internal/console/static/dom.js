@@ -1,4 +1,5 @@
 // Element builders. Strings always become text nodes.
+import { clock } from "./format.js";
 
 const present = (value) => value !== undefined && value !== null && value !== false;
 
@@ -58,6 +59,7 @@ export function navigate(view, params) {
 export const link = (text, view, params, style) => h("a", { href: withQuery(`#${view}`, params), class: style }, text);
 export const code = (text) => h("code", {}, text);
 export const note = (...text) => h("p", { class: "muted" }, text);
+export const loadedAt = (time = Date.now()) => `As of ${clock(time)} UTC; reload the page to update.`;
 export const warning = (...text) => h("p", { class: "warning" }, text);
 export const badge = (text, tone = "") => h("span", { class: `badge ${tone}` }, text);
 export const card = (title, ...body) => h("section", { class: "card" }, title && h("h2", {}, title), body);
@@ -86,10 +88,17 @@ export function tabs(view, { name, tab }, titles) {
     h("a", { href: withQuery(`#${view}`, { name, tab: i > 0 && title.toLowerCase() }), "aria-current": title === current && "page" }, title)));
 }
 
-export function pager(view, params, cursor, next) {
+// The server's lists run only forwards, so this remembers the page that links to each next page.
+const previousPages = new Map();
+
+// Returns links to other pages of a list. next and previous are values of the parameter named cursor, where "" is the first page.
+export function pager(view, params, cursor, next, previous) {
+  const at = (value) => ({ ...params, [cursor]: value }), key = (value) => withQuery(`${view}/${cursor}`, at(value));
+  if (next) previousPages.set(key(next), params[cursor] ?? "");
+  previous ??= previousPages.get(key(params[cursor]));
   return h("div", { class: "pager" },
-    params[cursor] ? link("First page", view, { ...params, [cursor]: null }, "button") : null,
-    next ? link("Next page", view, { ...params, [cursor]: next }, "button") : null);
+    params[cursor] ? [link("First page", view, at(null), "button"), present(previous) && link("Previous page", view, at(previous), "button")] : null,
+    next ? link("Next page", view, at(next), "button") : null);
 }
 
 export function button(text, click) {

@@ -46,5 +46,5 @@ export function entry(page, row, { topic, partition }) {
   const details = () => (key ? recordDetails(key, value, headers, headerCount - headers.length) : h("div", { class: "payload" }, value.expand()));
   element.addEventListener("toggle", () => element.append(details(), facts()), { once: true });
   const searched = [...Array.from(summary.children, (e) => e.textContent), txn, key.text, value.searched ?? value.text, ...headers.map(([k, v]) => `${k.text}: ${v.text}`)].join(" ");
-  return { pos, offset, time, token: row.token, element, searched };
+  return { stream, pos, offset, time, token: row.token, element, searched };
 }

@@ -1,11 +1,15 @@
 export const number = (n, digits = 0) => n.toLocaleString("en-US", { maximumFractionDigits: digits });
 export const count = (n, noun) => `${number(n)} ${noun}${n === 1 ? "" : "s"}`;
-export const dollars = (n) => n.toLocaleString("en-US", { style: "currency", currency: "USD" });
+export const dollars = (n) => (n > 0 && n < 0.01 ? "<$0.01" : n.toLocaleString("en-US", { style: "currency", currency: "USD" }));
 export const position = (p) => `${p.epoch}.${p.seq}`;
 export const timestamp = (time) => new Date(time).toISOString().replace("T", " ");
+export const clock = (time) => new Date(time).toISOString().slice(11, 19);
 export const contains = (text, part = "") => text.toLowerCase().includes(part.toLowerCase());
 export const sum = (items, value) => items.reduce((total, item) => total + value(item), 0);
 export const sentence = (text) => text.charAt(0).toUpperCase() + text.slice(1) + (text.endsWith(".") ? "" : ".");
+
+// Marks a figure that is an estimate, or a lower bound because it lacks some parts.
+export const qualified = (text, { partial, estimated } = {}) => (partial ? "≥ " : estimated ? "≈ " : "") + text;
 
 export function bytes(n) {
   const power = Math.min(5, Math.floor(Math.log2(Math.max(n, 1)) / 10));

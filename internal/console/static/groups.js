@@ -3,6 +3,7 @@ import { badge, code, h, heading, link, tabs, tile, tiles } from "./dom.js";
 import { count, number, ranges, sum, timestamp } from "./format.js";
 import { addTotals, ageText, groupLags, groupLink, lagCharts, lagText, topicLink } from "./lag.js";
 import { Listing } from "./listing.js";
+import { Section } from "./page.js";
 
 const SHOWN_TOPICS = 3; // of a group in the list
 
@@ -79,14 +80,14 @@ export function group(page) {
   const { name, tab } = page.params;
   if (!name) return groups(page);
   const list = new Listing(page, "group", tab === "members" ? memberColumns : tab === "topics" ? topicColumns : partitionColumns);
-  const body = h("div", { class: "region" });
+  const body = new Section(page);
   return [heading("Consumer groups", "groups", name), page.pollSlowly(async () => {
-    const [g, lags] = await Promise.all([page.api.json("v1/group", { name }), groupLags(page.api, { group: name })]);
+    const [g, lags] = await body.dependOn(Promise.all([page.api.json("v1/group", { name }), groupLags(page.api, { group: name })]));
     const members = g.member_details ?? [], partitions = partitionsOf(lags, members);
     list.show(tab === "members" ? members : tab === "topics" ? lags : partitions);
-    if (!body.firstChild) body.append(tabs("group", page.params, ["Partitions", "Topics", "Members"]), tab ? "" : lagCharts(page, { group: name }), list.element);
+    body.show(name, (part) => [tabs("group", page.params, ["Partitions", "Topics", "Members"]), !tab && lagCharts(part, { group: name }), list.element]);
     return tiles(tile("State", g.state.replace(/\B[A-Z]/g, (c) => ` ${c.toLowerCase()}`), g.coordinator ? ["Coordinator ", code(g.coordinator)] : "No coordinator"),
       tile("Members", number(g.members), g.members > 0 ? [`Protocol ${g.protocol}`, g.assignor && `, assignor ${g.assignor}`] : "No consumer is connected"),
       lagTiles(addTotals(lags.map((l) => l.total)), `In ${count(partitions.length, "partition")} of ${count(lags.length, "topic")}`));
-  }), body];
+  }), body.element];
 }

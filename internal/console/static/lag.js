@@ -1,7 +1,7 @@
 // Lag totals, as in GET /v1/lag, and their history.
 import { timeChart } from "./chart.js";
 import { card, h, link, tile } from "./dom.js";
-import { count, duration, number, sum } from "./format.js";
+import { count, duration, number, qualified, sum } from "./format.js";
 
 const KEPT_MS = 30 * 60_000; // as the server's history
 
@@ -11,7 +11,7 @@ export const topicLink = (name) => link(name, "topic", { name }, "name");
 // A total that lacks partitions is a lower bound.
 export function lagText(total, noun) {
   if (total.unknown && !total.records) return "unknown";
-  return (total.unknown ? "≥ " : total.estimated ? "≈ " : "") + (noun ? count(total.records, noun) : number(total.records));
+  return qualified(noun ? count(total.records, noun) : number(total.records), { partial: total.unknown, estimated: total.estimated });
 }
 
 export const ageText = (total) => (total.records && total.seconds ? duration(total.seconds) : "–");

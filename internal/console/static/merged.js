@@ -1,8 +1,8 @@
 // The records of several partitions, merged by time. Each partition keeps its order.
 import { button, card, field, form, h, navigate, note, warning } from "./dom.js";
 import { entry, recordHeadings } from "./entry.js";
-import { PAGE, readPage } from "./rowreads.js";
-import { readWarnings, RowList, topicFilter } from "./rows.js";
+import { PAGE, placeOf, readPage } from "./rowreads.js";
+import { readWarnings, topicFilter } from "./rows.js";
 
 const READS = 4; // at once; a browser has six connections to a server
 const MIN_READ = 5; // records
@@ -46,11 +46,12 @@ function warnings(queues) {
   return [...Map.groupBy(all, (w) => w.text)].map(([text, where]) => warning(`Partition${where.length > 1 ? "s" : ""} ${where.map((w) => w.partition).join(", ")}: ${text}`));
 }
 
-export function mergedBrowser(page, sources, picker, pager) {
+export function mergedBrowser(page, list, sources, { picker, pager }) {
   const { params } = page, { name, first, since } = params, from = params.from && "start";
   const size = Math.min(PAGE, Math.max(MIN_READ, Math.ceil((2 * PAGE) / sources.length)));
-  const queues = sources.map((source) => new PartitionQueue(source, { since, from }, size));
-  const list = new RowList(params, true), state = h("div", { class: "region", role: "status" });
+  const newQueues = () => sources.map((source) => new PartitionQueue(source, { since, from }, size));
+  let queues = newQueues();
+  const state = h("div", { class: "region", role: "status" });
   list.describe = () => (since || from ? "oldest first" : "newest first");
   const load = () => {
     const taken = [];
@@ -62,12 +63,17 @@ export function mergedBrowser(page, sources, picker, pager) {
       return [!list.entries.length && note(since ? `No records at or after ${since}.` : "No records."), params.offset && warning(NEEDS_PARTITION), warnings(queues)];
     }));
   };
+  list.reload = () => {
+    if (more.disabled) return false;
+    queues = newQueues();
+    load();
+    return true;
+  };
   const more = Object.assign(button("Load more", load), { hidden: true });
   const open = (place) => navigate("topic", { name, first, filter: params.filter, ...place });
   const go = ({ place }) => {
-    const { value: partition } = picker.elements.partition, text = place.trim();
-    if (!/^\d+$/.test(text)) open({ partition, since: text });
-    else if (partition) open({ partition, offset: text });
+    const { value: partition } = picker.elements.partition, wanted = placeOf(place, { position: "from", time: "since", offset: "offset" });
+    if (partition || "since" in wanted) open({ partition, ...wanted });
     else state.replaceChildren(warning(NEEDS_PARTITION));
   };
   load();

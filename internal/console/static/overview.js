@@ -1,7 +1,7 @@
-import { token } from "./api.js";
 import { Series } from "./chart.js";
+import { advice, command, commandLine } from "./commands.js";
 import { badge, card, code, h, link, list, note, patch, table, tile, tiles } from "./dom.js";
-import { bytes, count, dollars, duration, number, ranges, relative, sum } from "./format.js";
+import { bytes, clock, count, dollars, duration, number, qualified, ranges, relative, sum } from "./format.js";
 import { totalLagTile } from "./lag.js";
 
 // S3 Standard prices in dollars per million requests.
@@ -30,14 +30,16 @@ class Processes extends Map {
 
 export function firstRow(status) {
   if (status.chains.some((chain) => chain.last > 0)) return null;
-  const server = status.shards.length ? new URL(".", location).href.slice(0, -1) : "WRITER_URL";
-  return card("No rows yet", note("Append the first row:"),
-    h("pre", { class: "command" }, `echo hello | strandline append greetings --server ${server}${token.get() ? " --token-from FILE" : ""}`));
+  return card("No rows yet", note("Append the first row:"), h("pre", { class: "command" }, `echo hello | ${commandLine("append greetings")}`));
 }
 
 const deadWriters = (status) => (status.volumes ?? []).filter((v) => v.writer_dead);
 
-const advice = (next) => next.split(/(?<=un: )(strandline [^(]*[^( ])/).map((part, i) => (i % 2 ? code(part) : part));
+function streamCount(status) {
+  const known = status.streams - status.deleted_streams;
+  if (!status.streams_incomplete) return count(known, "stream");
+  return known ? `at least ${count(known, "stream")}` : "streams not counted yet";
+}
 
 function health(status, servers) {
   const { address, problems: own = [] } = status.server ?? {};
@@ -45,14 +47,15 @@ function health(status, servers) {
     ...status.problems.filter((p) => !own.some(({ what }) => what === p.what)),
     ...servers.update(address, { own }).flatMap((s) => s.own.map((p) => ({ ...p, address: s.address }))),
   ];
+  const lastSeen = h("span", { class: "if-stale" }, `Last seen at ${clock(status.time)} UTC: `);
   if (problems.length) {
-    return h("section", { class: "card verdict bad" }, h("h2", {}, `Needs attention: ${count(problems.length, "problem")}`),
+    return h("section", { class: "card verdict bad" }, h("h2", {}, lastSeen, `Needs attention: ${count(problems.length, "problem")}`),
       list(problems.map((p) => [p.address && [code(p.address), ": "], p.what.replaceAll("\n", "; "), note(advice(p.next))])));
   }
-  return h("section", { class: "card verdict good" }, h("h2", {}, "Healthy"),
-    note(`${count(status.current.length, "shard")}, ${count(status.streams - status.deleted_streams, "stream")}, ${count(status.auditors, "auditor")}.`,
+  return h("section", { class: "card verdict good" }, h("h2", {}, lastSeen, "Healthy"),
+    note(`${count(status.current.length, "shard")}, ${streamCount(status)}, ${count(status.auditors, "auditor")}.`,
       deadWriters(status).length > 0 && [" ", badge(count(deadWriters(status).length, "dead writer"), "bad")],
-      status.current.some((chain) => !chain.local) && [" Writers that were not queried are judged by their leases; ", code("strandline status"), " queries them."]));
+      status.current.some((chain) => !chain.local) && [" Writers that were not queried are judged by their leases; ", command("status", { needsWriter: true }), " queries them."]));
 }
 
 const limitedCallers = ({ limited_callers: callers }) => (callers ? card("Limited callers", list(callers.map((c) => c.what))) : null);
@@ -75,13 +78,13 @@ function kafkaSummary({ kafka, kafka_entries: entries = [] }, role) {
     addresses("Address", kafka.addresses) || "No writer with a Kafka listener has a lease.",
     addresses("External address", kafka.external),
     addresses("Entry address", entries.flatMap((entry) => entry.address ?? [])),
-    names.length ? [totals, names, more > 0 && [" and ", topicLink(`${number(more)} more`)]] : ["No topics yet. Create one with ", code("strandline topics create NAME"), "."],
+    names.length ? [totals, names, more > 0 && [" and ", topicLink(`${number(more)} more`)]] : ["No topics yet. Create one with ", command("topics create NAME"), "."],
   ].filter(Boolean)));
 }
 
 function offsetGaps({ offset_gaps: found }) {
   if (!found) return null;
-  return card("Gaps in Kafka offsets", list(found.gaps.map((gap) => gap.what)), note(found.next));
+  return card("Gaps in Kafka offsets", list(found.gaps.map((gap) => gap.what)), note(advice(found.next)));
 }
 
 // Returns the rows per second between two statuses. It is null if a shard has changed hands, or
@@ -104,7 +107,7 @@ function figures(status, ingest, pending) {
   return [
     tile("Ingest rate", rate ? `${number(rate.value, rate.value < 10 ? 1 : 0)} rows/s` : "–",
       rate ? `${scope}, last ${duration(rate.seconds)}` : "Measuring…", ingest.chart("rows/s")),
-    tile("Not yet in the bucket", known ? (all ? "" : "≥ ") + count(waiting, "row") : "–",
+    tile("Not yet in the bucket", known ? qualified(count(waiting, "row"), { partial: !all }) : "–",
       all ? "All shards" : known ? `Unknown for ${count(current.length - known, "shard")}` : "Shown by a writer's console", known > 0 && pending.chart("rows")),
     tile("Dead bytes", bytes(dead.bytes),
       dead.objects ? `Next rewrite due ${relative(dead.next_deadline, status.time)}` : "No deleted rows await a rewrite"),
@@ -151,13 +154,13 @@ function writers(status) {
     writerName(status, chains[0].address, memberOf(status, chains[0])),
     badge(...writerState(status, chains[0])),
     ranges(chains.map((c) => c.shard)),
-    (chains[0].local ? "" : "≥ ") + number(sum(chains, (c) => c.last)),
+    qualified(number(sum(chains, (c) => c.last)), { partial: !chains[0].local }),
     bytes(sum(chains, (c) => c.transit_bytes)),
   ]);
   const idle = (status.members ?? []).filter((m) => !m.shards.length).map((m) => [writerName(status, m.address, m), idleBadge(m), "–", "–", "–"]);
   const dead = deadWriters(status).filter((v) => !status.current.some((c) => c.address === v.address)).map((v) => [code(v.address), badge("dead", "bad"), "–", "–", "–"]);
   return card("Writers", table(["Address", "State", "Shards", ">Rows in these shards", ">Awaiting compaction"], [...rows, ...idle, ...dead], "No writer has started."),
-    deadWriters(status).length > 0 && note("A dead writer is listed until it restarts, or until you run ", code("strandline quarantine dismiss VOLUME"), "."), departed(status));
+    deadWriters(status).length > 0 && note("A dead writer is listed until it restarts, or until you run ", command("quarantine dismiss VOLUME"), "."), departed(status));
 }
 
 function latencies({ dependencies = [] }) {

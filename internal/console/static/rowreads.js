@@ -1,5 +1,6 @@
 // The reads of the row browser. A place is {from}, {after} or {before} a position, {since} a time, a Kafka {offset}, or {} for the newest rows.
 import { stringify } from "./api.js";
+import { commandLine, shellWord } from "./commands.js";
 import { bytes, position, sum } from "./format.js";
 
 export const PAGE = 100;
@@ -8,10 +9,18 @@ const BLOB_ROWS = 1000;
 
 export const rowsPath = (name) => `v1/streams/${encodeURIComponent(name)}/rows`;
 
-// Names a user's input as a position or a time, with the given parameters.
-export function positionOrTime(input, asPosition, asTime) {
+// Names a user's input with one of the given parameters. A bare number is an offset if there is a parameter for that.
+export function placeOf(input, { position: asPosition, time: asTime, offset: asOffset }) {
   const text = input.trim();
+  if (asOffset && /^\d+$/.test(text)) return { [asOffset]: text };
   return /^(e\d+\.t\d+\.|\d+\.)?\d+$/.test(text) ? { [asPosition]: text } : { [asTime]: text };
+}
+
+// Describes rows that a read cannot return. The server names positions, which on a topic's page would pass for offsets.
+export function missingRows(error, inTopic) {
+  if (!inTopic || !error.body?.from) return error.message;
+  if (["trimmed", "deleted"].includes(error.body.code)) return "earlier records were deleted";
+  return `records are missing; the numbers that follow are stream positions, not offsets: ${error.message}`;
 }
 
 // A partition exists before its stream does, and after its records are deleted.
@@ -30,10 +39,10 @@ export function precedes(a, b) {
 // deleted or lost rows among them, open means that the read stopped at an open transaction, and
 // next continues after the last row. noSeverity means that the source's filter omitted rows without a severity.
 export function readPage(api, { stream, topic, filter }, place, keep, size = PAGE) {
-  return readRows(api, { stream, filter }, place, keep, size).catch((error) => (topic && isAbsent(error) ? { rows: [], gaps: [] } : Promise.reject(error)));
+  return readRows(api, { stream, topic, filter }, place, keep, size).catch((error) => (topic && isAbsent(error) ? { rows: [], gaps: [] } : Promise.reject(error)));
 }
 
-async function readRows(api, { stream: name, filter }, { from, after, before, since, offset }, keep, size) {
+async function readRows(api, { stream: name, topic, filter }, { from, after, before, since, offset }, keep, size) {
   const page = { rows: [], gaps: [] };
   const onEnd = (marker) => Object.assign(page, { open: marker.open_transaction, noSeverity: marker.no_severity });
   if (since || offset) {
@@ -58,7 +67,7 @@ async function readRows(api, { stream: name, filter }, { from, after, before, si
     } catch (error) {
       const resume = error.body?.from;
       if (!resume || resume === start.from) throw error;
-      page.gaps.push(error.message);
+      page.gaps.push(missingRows(error, topic));
       start = (before ? precedes(resume, before) : end.tail || page.rows.length < size) && { from: resume };
     }
   }
@@ -66,14 +75,18 @@ async function readRows(api, { stream: name, filter }, { from, after, before, si
 }
 
 // Returns a range as NDJSON, or throws if any of its rows could be missing. open is as for readPage.
-export async function readRange(api, name, range, progress) {
-  const parts = [], lines = [];
+// The range has the parameters of a read, or lastOffset as its end, which the server does not know.
+export async function readRange(api, name, { lastOffset, ...range }, progress) {
+  const parts = [], lines = [], end = lastOffset ? BigInt(lastOffset) : Infinity;
   let rows = 0, size = 0, open;
   const encoder = new TextEncoder();
   for await (const row of api.lines(rowsPath(name), range, undefined, (marker) => (open = marker.open_transaction))) {
+    if (row.offset > end) break; // the last offset was compacted, aborted or skipped
     lines.push(encoder.encode(`${stringify(row)}\n`));
-    if ((size += lines.at(-1).length) > MAX_DOWNLOAD) throw new Error(`the range exceeds ${bytes(MAX_DOWNLOAD)}; narrow it, or use strandline cat`);
-    if (++rows % BLOB_ROWS) continue;
+    if ((size += lines.at(-1).length) > MAX_DOWNLOAD) throw new Error(`the range exceeds ${bytes(MAX_DOWNLOAD)}; narrow it, or use ${commandLine(`cat ${shellWord(name)}`)}`);
+    rows++;
+    if (row.offset >= end) break; // whatever follows cannot affect the range
+    if (rows % BLOB_ROWS) continue;
     parts.push(new Blob(lines.splice(0)));
     progress(rows);
   }

@@ -2,8 +2,8 @@
 import { button, card, field, filterField, form, h, navigate, note, patch, warning, withQuery } from "./dom.js";
 import { entry, recordHeadings } from "./entry.js";
 import { describeFilter, MAX_SEARCH, NO_SEVERITY, serverFilter, severityField, streamFilter } from "./filters.js";
-import { bytes, contains, count, number, sentence } from "./format.js";
-import { PAGE, positionOrTime, precedes, readPage, readRange, rowSize, rowsPath } from "./rowreads.js";
+import { bytes, contains, count, number, position, sentence } from "./format.js";
+import { missingRows, PAGE, placeOf, precedes, readPage, readRange, rowSize, rowsPath } from "./rowreads.js";
 
 const TAIL_ROWS = 200;
 const TAIL_BYTES = 32 << 20;
@@ -15,6 +15,8 @@ const READ_ERRORS = {
 
 const OPEN_TRANSACTION = "The read stopped at an open Kafka transaction. Later records appear once it commits or aborts.";
 
+const endOf = (s) => position(s.unpublished ?? s.last);
+
 // Returns what a reader must know about a result of readPage.
 export const readWarnings = ({ gaps, open }) => [...gaps.map(sentence), open && OPEN_TRANSACTION].filter(Boolean);
 
@@ -23,6 +25,12 @@ export class RowList {
   entries = [];
   element = h("div");
   caption = h("div", { class: "loaded muted", role: "status" });
+
+  // If set, reload repeats the read of an empty page. It returns false if that must wait.
+  reload = null;
+  #streams = null; // of the latest sync, by name
+  #atLoad = null; // the same, when the rows were loaded
+  #retriedAt = ""; // the streams' ends at the latest reload
 
   // records selects Kafka's terms.
   constructor(params, records) {
@@ -38,6 +46,7 @@ export class RowList {
 
   // Adds newer rows, and drops the oldest beyond a limit. The others stay expanded and focused.
   add(entries, limit) {
+    this.#atLoad = this.#streams;
     this.element.prepend(...entries.map((e) => e.element).reverse());
     this.entries.push(...entries);
     for (const old of this.entries.splice(0, this.entries.length - limit)) old.element.remove();
@@ -58,14 +67,28 @@ export class RowList {
     return `offsets ${first.offset} to ${last.offset}, newest first${unused > 0 ? `; ${count(unused, "offset")} compacted, aborted or skipped` : ""}`;
   }
 
-  // Removes rows that were deleted after they were loaded. Their entries remain, so that paging continues from the same place.
-  deleteBefore(pos) {
-    const deleted = this.live.filter((e) => precedes(e.pos, pos));
-    for (const e of deleted) {
+  // Compares the page with a new listing of its streams.
+  sync(streams) {
+    const listed = new Map(streams.map((s) => [s.stream, s]));
+    // A row can be newer than the listing, so only a stream that was listed before counts as removed.
+    const isDeleted = ({ stream, pos }) => (listed.has(stream) ? precedes(pos, position(listed.get(stream).live_from)) : this.#streams?.has(stream));
+    // The entries of deleted rows remain, so that paging continues from the same place.
+    for (const e of this.live.filter(isDeleted)) {
       e.deleted = true;
       e.element.remove();
     }
-    if (deleted.length) this.filter();
+    this.#streams = listed;
+    this.#atLoad ??= listed;
+    const ends = streams.map(endOf).join();
+    if (!this.entries.length && ends !== this.#retriedAt && this.reload?.()) this.#retriedAt = ends;
+    this.filter();
+  }
+
+  get #hasGrown() {
+    if (!this.reload || !this.#streams || !this.entries.length || this.params.tail) return false;
+    const hasMoved = (s) => !this.#atLoad.has(s.stream) || precedes(endOf(this.#atLoad.get(s.stream)), endOf(s));
+    const isShown = (s) => this.entries.some((e) => e.stream === s.stream && !precedes(e.pos, endOf(s)));
+    return [...this.#streams.values()].some((s) => !s.deleted && hasMoved(s) && !isShown(s));
   }
 
   get live() {
@@ -78,7 +101,8 @@ export class RowList {
     this.element.parentElement?.style.setProperty("--offset", `${entries.reduce((most, e) => Math.max(most, `${e.offset ?? ""}`.length), 6)}ch`);
     const matches = filter ? `${number(entries.filter((e) => !e.element.hidden).length)} of ` : "";
     patch(this.caption, entries.length > 0 && `${matches}${count(entries.length, this.noun)}${this.records ? "" : describeFilter(this.params)}, ${this.describe(entries)}`,
-      deleted > 0 && warning(`${count(deleted, this.noun)} of this page ${deleted === 1 ? "has" : "have"} been deleted.`));
+      deleted > 0 && warning(`${count(deleted, this.noun)} of this page ${deleted === 1 ? "has" : "have"} been deleted.`),
+      this.#hasGrown && note(`New ${this.noun}s have arrived. Select Newest to see them.`));
   }
 }
 
@@ -117,13 +141,17 @@ function follow(page, list, source) {
   }, waiting);
 }
 
-function save(name, blob) {
+// Keeps every visible character beyond ASCII.
+const fileName = (stream) => `${stream.replace(/(?:[^\w.\-\P{ASCII}]|[\p{C}\p{Z}])+/gu, "_")}.ndjson`;
+
+function save(stream, blob) {
   const href = URL.createObjectURL(blob);
-  h("a", { href, download: `${name.replace(/[^\w.-]+/g, "_")}.ndjson` }).click();
+  h("a", { href, download: fileName(stream) }).click();
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }
 
 function downloader(page, list, stream) {
+  const { noun, records } = list, unit = records ? "offset" : "position";
   const outcome = h("p", { role: "status" });
   let running;
   const cancel = button("Cancel", () => running.close());
@@ -131,24 +159,28 @@ function downloader(page, list, stream) {
     running?.close();
     const attempt = (running = page.child());
     const report = (...text) => attempt === running && patch(outcome, text);
-    const range = { ...positionOrTime(values.first, "from", "since"), ...positionOrTime(values.last, "to", "until") };
+    const range = {
+      ...placeOf(values.first, { position: "from", time: "since", offset: records && "from_offset" }),
+      ...placeOf(values.last, { position: "to", time: "until", offset: records && "lastOffset" }),
+    };
     try {
       cancel.hidden = false;
       report("Downloading…");
-      const { rows, open, blob } = await readRange(attempt.api, stream, range, (n) => report(`Downloading… ${count(n, "row")}`));
+      const { rows, open, blob } = await readRange(attempt.api, stream, range, (n) => report(`Downloading… ${count(n, noun)}`));
       if (rows) save(stream, blob);
-      report(rows ? `Downloaded ${count(rows, "row")}, ${bytes(blob.size)}.` : "The range has no rows.", open && h("span", { class: "warning" }, ` ${OPEN_TRANSACTION}`));
+      report(rows ? `Downloaded ${count(rows, noun)}, ${bytes(blob.size)}.` : `The range has no ${noun}s.`, open && h("span", { class: "warning" }, ` ${OPEN_TRANSACTION}`));
     } catch (error) {
-      report(h("span", { class: "error" }, attempt.closed ? "Cancelled." : sentence(`The download failed: ${error.message}`), " No file was saved."));
+      report(h("span", { class: "error" }, attempt.closed ? "Cancelled." : sentence(`The download failed: ${missingRows(error, records)}`), " No file was saved."));
     }
     cancel.hidden = attempt === running;
   };
   cancel.hidden = true;
-  const fields = form(run, field("From position or time", { name: "first", placeholder: "The first row" }),
-    field("To position, or until time", { name: "last", placeholder: "The last row" }), h("button", {}, "Download NDJSON"), cancel);
+  const fields = form(run, field(`From ${unit} or time`, { name: "first", placeholder: `The first ${noun}` }),
+    field(`To ${unit}, or until time`, { name: "last", placeholder: `The last ${noun}` }), h("button", {}, "Download NDJSON"), cancel);
   const element = h("details", { class: "fold" }, h("summary", {}, "Download a range"), fields, outcome);
   element.firstChild.addEventListener("click", () => {
-    if (!element.open) [fields.first.value, fields.last.value] = [list.live[0]?.pos ?? "", list.live.at(-1)?.pos ?? ""];
+    const placeText = (e) => (records ? e?.offset : null) ?? e?.pos ?? "";
+    if (!element.open) [fields.first.value, fields.last.value] = [placeText(list.live[0]), placeText(list.live.at(-1))];
   });
   return element;
 }
@@ -157,7 +189,7 @@ function downloader(page, list, stream) {
 export function rowBrowser(page, list, source, picker) {
   const { params } = page, { noun, records } = list, view = records ? "topic" : "stream";
   const state = h("div", { class: "region", role: "status" });
-  let request, next;
+  let request, next, reading;
 
   const remember = (place) => {
     for (const key of PLACES) params[key] = place[key];
@@ -181,7 +213,7 @@ export function rowBrowser(page, list, source, picker) {
       arrive(place);
     }
     // The requested row is the page's oldest, so it is at the bottom. Warnings are at the top, and take priority.
-    const wanted = place.since || (place.offset && `offset ${place.offset}`) || (place.from !== "start" && place.from);
+    const wanted = place.since || (place.offset && `offset ${place.offset}`) || (place.from && place.from !== "start" && `position ${place.from}`);
     const target = wanted && !gaps.length && rows[0]?.element;
     if (target) target.classList.add("target");
     if (target && place.offset && rows[0].offset > BigInt(place.offset)) {
@@ -202,7 +234,14 @@ export function rowBrowser(page, list, source, picker) {
       next = null;
       arrive(place);
     }
-    state.replaceChildren(place.tail ? follow(request, list, filtered()) : request.once(() => load(api, place, arrive)));
+    reading = api;
+    state.replaceChildren(place.tail ? follow(request, list, filtered()) : request.once(() => load(api, place, arrive).finally(() => reading === api && (reading = null))));
+  };
+  // A filter on the server can read the whole stream, so only the user repeats it.
+  list.reload = () => {
+    if (reading || describeFilter(filtered().filter)) return false;
+    open({ ...params }, () => {});
+    return true;
   };
   // A new filter keeps a live tail or a start time, and otherwise shows the newest matches.
   const reload = () => {
@@ -214,7 +253,7 @@ export function rowBrowser(page, list, source, picker) {
   const step = (text, place) => button(text, () => open(list.entries.length ? place() : {}));
   const live = button("Live tail", () => open({ tail: live.ariaPressed === "true" ? null : "true" }));
   const go = ({ place }) => {
-    const wanted = positionOrTime(place, records && /^\s*\d+\s*$/.test(place) ? "offset" : "from", "since"), partition = picker?.elements?.partition.value;
+    const wanted = placeOf(place, { position: "from", time: "since", offset: records && "offset" }), partition = picker?.elements?.partition.value;
     if (picker && partition !== params.partition) location.hash = withQuery(view, { name: params.name, partition, ...wanted });
     else open(wanted);
   };

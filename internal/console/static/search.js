@@ -4,7 +4,7 @@ import { entry, recordHeadings } from "./entry.js";
 import { NO_SEVERITY } from "./filters.js";
 import { count, number, ranges, sentence, sum } from "./format.js";
 import { rowSize } from "./rowreads.js";
-import { RowList, topicFilter } from "./rows.js";
+import { topicFilter } from "./rows.js";
 import { PartitionSearch } from "./searchreads.js";
 
 const READS = 4; // at once; a browser has six connections to a server
@@ -32,15 +32,15 @@ function omissions(partitions) {
 }
 
 class TopicSearch {
-  list = Object.assign(new RowList({}, true), { describe: () => "in the order found" });
   status = h("div", { class: "region", role: "status" });
   action = button("Stop", () => (this.#running ? this.#running.close() : this.run()));
   #running = null;
   #matches = 0;
   #bytes = 0;
 
-  constructor(page, sources) {
+  constructor(page, list, sources) {
     this.page = page;
+    this.list = Object.assign(list, { params: {}, describe: () => "in the order found" });
     this.partitions = sources.map((source) => new PartitionSearch(source, page.params));
   }
 
@@ -104,8 +104,8 @@ class TopicSearch {
   }
 }
 
-export function topicSearch(page, sources) {
-  const search = new TopicSearch(page, sources), { name } = page.params;
+export function topicSearch(page, list, sources) {
+  const search = new TopicSearch(page, list, sources), { name } = page.params;
   search.run();
   return card(null, h("div", { class: "toolbar sticky" }, topicFilter(page),
     h("div", { class: "buttons" }, search.action, link("Back to the records", "topic", { name }, "button"))),

@@ -1,5 +1,5 @@
 import { activity } from "./activity.js";
-import { badge, card, h, link, list, note, pager, svg, table, tile, tiles } from "./dom.js";
+import { badge, card, h, link, list, loadedAt, note, pager, svg, table, tile, tiles } from "./dom.js";
 import { bytes, count, number, relative, sentence } from "./format.js";
 import { storedBytes } from "./usage.js";
 
@@ -86,6 +86,7 @@ export function explain(page, role) {
         tile("Rewrite deadline", facts.dead ? relative(facts.dead.deadline, facts.now) : "None", "For removing deleted rows")),
       section("Why", answer.why),
       section("What happens next", answer.next),
+      note(loadedAt()),
     ];
   })];
 }

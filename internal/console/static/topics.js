@@ -1,15 +1,19 @@
 // The list of Kafka topics, and the page of one.
-import { badge, card, code, field, form, h, heading, link, note, table, tabs, tile, tiles, withQuery } from "./dom.js";
-import { bytes, count, duration, number, position, sum } from "./format.js";
+import { command, shellWord } from "./commands.js";
+import { badge, card, code, field, form, h, heading, link, loadedAt, note, patch, table, tabs, tile, tiles, withQuery } from "./dom.js";
+import { bytes, clock, count, duration, number, qualified, sum } from "./format.js";
 import { lastCommit } from "./groups.js";
 import { ageText, groupLags, groupLink, lagCharts, lagText, topicLink } from "./lag.js";
 import { Listing } from "./listing.js";
 import { mergedBrowser } from "./merged.js";
+import { Section } from "./page.js";
 import { rowBrowser, RowList } from "./rows.js";
 import { topicSearch } from "./search.js";
 
 const WINDOW = 100; // partitions that are described or merged at once; each can take a read from the bucket
 const STREAM_PAGE = 1000;
+const AFTER_LAST = 2 ** 31 - 1; // a description from this partition on reads only the catalog
+const MEASURE_MS = 30_000; // how long the list keeps a topic's size
 
 const describe = (api, name, first, limit) => api.json(`v1/topics/${encodeURIComponent(name)}`, { first, limit });
 const streamPrefix = (described) => described.details[0].stream.replace(/[^/]+\/\d+$/, "");
@@ -17,8 +21,8 @@ const importing = (t) => t.import?.phase === "copying";
 const nameOf = (t) => (importing(t) ? [topicLink(t.topic), " ", badge("importing", "warn")] : topicLink(t.topic));
 
 function importNotice(t) {
-  if (!importing(t)) return "";
-  return card(null, h("p", {}, badge("importing", "warn"), " Consumers can read this topic. Producers are refused until you run ", code("strandline topics import --finish"), "."));
+  if (!importing(t)) return null;
+  return card(null, h("p", {}, badge("importing", "warn"), " Consumers can read this topic. Producers are refused until you run ", command(`topics import ${shellWord(t.topic)} --from FILE --to FILE --finish`), "."));
 }
 
 function retentionOf({ configs = {} }) {
@@ -27,46 +31,62 @@ function retentionOf({ configs = {} }) {
   return [ms >= 0 && duration(ms / 1000, 2), size >= 0 && `${bytes(Number(size))} per partition`].filter(Boolean).join(" or ") || "No limit set";
 }
 
-// Adds up a topic's streams, from the catalog alone.
-async function stored(api, prefix, name) {
+// Lists a topic's streams, from the catalog alone.
+async function streamsOf(api, prefix, name) {
   const all = [];
   for (let more = true; more; ) {
     const found = await Array.fromAsync(api.lines("v1/streams", { prefix: `${prefix}${name}/`, after: all.at(-1)?.stream, limit: STREAM_PAGE, details: true }));
     all.push(...found);
     more = found.length === STREAM_PAGE;
   }
-  const bound = all.some((s) => s.details.partial) ? "≥ " : "";
-  return { records: bound + number(sum(all, (s) => s.details.rows)), size: bound + bytes(sum(all, (s) => s.details.bytes)) };
+  return all;
+}
+
+function sizeOf(streams) {
+  const bound = { partial: streams.some((s) => s.details.partial), estimated: streams.some((s) => s.details.estimated) };
+  return { records: qualified(number(sum(streams, (s) => s.details.rows)), bound), size: qualified(bytes(sum(streams, (s) => s.details.bytes)), bound) };
+}
+
+async function firstTopicAdvice(page) {
+  if (page.limited) return "No topics that this token can see.";
+  const [address] = (await page.api.status({ mayBeIncomplete: true })).kafka?.addresses ?? [];
+  return ["No topics. ", address ? ["Produce a record to ", code(address)] : ["Start a writer with ", code("--kafka"), ", then produce a record"], " or run ", command("topics create NAME"), "."];
 }
 
 export function topics(page) {
   const sizes = new Map();
-  let prefix, request;
+  let prefix, request, busy;
   const list = new Listing(page, "topics", {
     label: "Filter by name", text: (t) => t.topic,
     headings: ["Topic", "Cleanup", "Retention", ">Partitions", ">Uploaded records", ">Stored size"],
     cells: (t) => (t.deleting ? [[t.topic, " ", badge("deleting", "warn")], "", "", number(t.partitions), "", ""] :
       [nameOf(t), t.configs["cleanup.policy"], retentionOf(t), number(t.partitions), sizes.get(t.topic)?.records ?? "…", sizes.get(t.topic)?.size ?? "…"]),
-    empty: ["No topics. Start a writer with ", code("--kafka"), ", then produce a record or run ", code("strandline topics create NAME"), "."],
-    footnote: "Counts and sizes are estimates. Reload the page to update them.", changed: () => measure(),
+    footnote: "Counts include compacted and aborted records. ≈ marks an estimate, and ≥ a lower bound.", changed: () => measure(),
   });
-  // Measures each topic once, when it is first shown.
+  // Measures the topics that are shown.
   const measure = () => {
     request?.close();
-    const { api } = (request = page.child()), due = list.shown.filter((t) => !t.deleting && !sizes.has(t.topic));
-    measuring.replaceChildren(due.length === 0 ? "" : request.once(async () => {
-      for (const { topic } of due.sort((a, b) => a.partitions - b.partitions)) {
-        prefix ??= streamPrefix(await describe(api, topic, 0, 1));
-        sizes.set(topic, await stored(api, prefix, topic));
-        list.show();
+    const isFresh = (t) => performance.now() - sizes.get(t.topic)?.time < MEASURE_MS;
+    const { api } = (request = page.child()), due = list.shown.filter((t) => !t.deleting && !isFresh(t));
+    busy = due.length > 0;
+    measuring.replaceChildren(!busy ? "" : request.once(async () => {
+      try {
+        for (const { topic } of due.sort((a, b) => a.partitions - b.partitions)) {
+          prefix ??= streamPrefix(await describe(api, topic, 0, 1));
+          sizes.set(topic, { ...sizeOf(await streamsOf(api, prefix, topic)), time: performance.now() });
+          list.show();
+        }
+      } finally {
+        if (!api.signal.aborted) busy = false;
       }
     }, []));
   };
   const measuring = h("div", { class: "region" });
   return [h("h1", {}, "Topics"), page.pollSlowly(async () => {
-    const names = () => list.shown?.map((t) => t.topic).join(), before = names();
-    list.show(await page.api.json("v1/topics"));
-    if (names() !== before) measure();
+    const names = () => list.shown?.map((t) => t.topic).join(), before = names(), all = await page.api.json("v1/topics");
+    if (!all.length) list.empty = await firstTopicAdvice(page);
+    list.show(all);
+    if (!busy || names() !== before) measure();
   }), measuring, list.element];
 }
 
@@ -86,28 +106,26 @@ function partitionField(page, t, name, placeholder) {
 
 const allSources = (t) => Array.from({ length: t.partitions }, (_, partition) => ({ stream: `${streamPrefix(t)}${t.topic}/${partition}`, topic: t.topic, partition }));
 
-function records(page, t) {
-  if (page.params.search || page.params.severity) return topicSearch(page, allSources(t));
+// Returns the content of the Records tab, and the partitions that it shows.
+function records(page, t, list) {
+  if (page.params.search || page.params.severity) return { sources: allSources(t), content: topicSearch(page, list, allSources(t)) };
   const chosen = page.params.partition ?? (t.partitions === 1 ? 0 : null);
   const picker = t.partitions > 1 && partitionField(page, t, "partition", t.partitions > WINDOW ? "" : "All");
   const sources = t.details.map(({ stream }, i) => ({ stream, topic: t.topic, partition: t.first + i }));
-  if (chosen === null) return mergedBrowser(page, sources, picker, windowPager(page, t));
-  const source = sources[chosen - t.first], list = new RowList(page.params, true);
-  return [rowBrowser(page, list, source, picker), page.poll(async () => {
-    const [s] = await page.api.streams({ prefix: source.stream, limit: 1 });
-    if (s?.stream === source.stream) list.deleteBefore(position(s.live_from));
-  }, [])];
+  if (chosen === null) return { sources, content: mergedBrowser(page, list, sources, { picker, pager: windowPager(page, t) }) };
+  const source = sources[chosen - t.first];
+  return { sources: [source], content: rowBrowser(page, list, source, picker) };
 }
 
 function partitions(page, t) {
   const compacts = t.configs["cleanup.policy"].includes("compact");
   const rows = t.details.map((p, i) => [
     link(`Partition ${t.first + i}`, "topic", { name: t.topic, partition: t.first + i }), p.leader ? code(p.leader) : badge("no leader", "bad"), link(p.stream, "stream", { name: p.stream }, "name"),
-    `${p.shard}`, p.start < 0 ? badge("unreadable", "bad") : `${p.start}`, `${p.end}`, compacts && `${p.cleaned ?? "–"}`, number(p.records ?? 0), bytes(p.sent_bytes ?? 0), bytes(p.stored_bytes ?? 0),
+    `${p.shard}`, p.start < 0 ? badge("unreadable", "bad") : `${p.start}`, `${p.end}`, compacts && `${p.cleaned ?? "–"}`, qualified(number(p.records ?? 0), { estimated: p.cleaned > 0 }), bytes(p.sent_bytes ?? 0), bytes(p.stored_bytes ?? 0),
   ].filter(Boolean));
   return card(null, t.partitions > WINDOW && h("div", { class: "toolbar" }, partitionField(page, t, "first", "0"), windowPager(page, t)),
     table(["Partition", "Leader", "Stream", ">Shard", ">First offset", ">End offset", compacts && ">Compacted to", ">Records", ">Size as sent", ">Stored"].filter(Boolean), rows),
-    note("Counts include compacted and aborted records, and sizes only uploaded ones. Reload the page to update them."));
+    note("Counts include compacted and aborted records, and sizes only uploaded ones. ", loadedAt(t.time)));
 }
 
 function consumers(page, { topic }) {
@@ -117,42 +135,70 @@ function consumers(page, { topic }) {
     cells: (l) => [groupLink(l.group), number(l.members), number(l.partitions.length), lagText(l.total), ageText(l.total), lastCommit(l)],
     empty: "No consumer group reads this topic.",
   });
-  const charts = h("div", { class: "region" });
+  const charts = new Section(page);
   return [page.pollSlowly(async () => {
     const lags = await groupLags(page.api, { topic });
     list.show(lags);
-    if (lags.length && !charts.firstChild) charts.append(lagCharts(page, { topic }));
-  }), list.element, charts];
+    charts.show(lags.length > 0, (part) => lags.length > 0 && lagCharts(part, { topic }));
+  }), list.element, charts.element];
 }
 
-function settings(page, { configs, defaults = {} }) {
+function settings(page, { topic, configs, defaults = {} }) {
   const spelled = (name, value) => value >= 1000 && value < 2 ** 53 && (name.endsWith(".ms") ? duration(value / 1000, 2) : name.endsWith(".bytes") && bytes(Number(value)));
   const list = new Listing(page, "topic", {
     label: "Filter by name", text: ([name]) => name, headings: ["Setting", "Value", "Source"],
     cells: ([name, value]) => [name, [h("span", { class: "name mono" }, value), " ", h("span", { class: "muted" }, spelled(name, value) && `(${spelled(name, value)})`)], name in defaults ? badge("default") : badge("set", "good")],
-    footnote: ["Change them with ", code("strandline topics alter"), "."],
+    footnote: ["Change them with ", command(`topics alter ${shellWord(topic)} --set NAME=VALUE`), "."],
   });
   list.show(Object.entries({ ...defaults, ...configs }).sort(([a], [b]) => (a in defaults) - (b in defaults) || a.localeCompare(b)));
   return list.element;
 }
 
-function summary(page, t) {
-  const sizeTiles = ({ records, size }) => [tile("Uploaded records", records, "With compacted and aborted ones"), tile("Stored size", size, "Estimated, after compression")];
+// t is the description from which the page was built, and definition a newer one without partitions.
+function summary(t, definition, streams) {
+  const size = streams ? sizeOf(streams) : { records: "…", size: "…" };
   const leaderless = t.details.filter((p) => !p.leader).length, scope = t.partitions > t.details.length && ` in ${t.first}–${t.first + t.details.length - 1}`;
-  return tiles(
-    tile("Partitions", number(t.partitions), [leaderless ? badge(`${leaderless} without a leader`, "bad") : count(new Set(t.details.map((p) => p.leader)).size, "leader"), scope]),
-    page.pollSlowly(async () => sizeTiles(await stored(page.api, streamPrefix(t), t.topic)), sizeTiles({ records: "…", size: "…" })),
-    tile("Retention", retentionOf(t), `Cleanup policy ${t.configs["cleanup.policy"]}`));
+  const leaders = leaderless ? badge(`${leaderless} without a leader`, "bad") : count(new Set(t.details.map((p) => p.leader)).size, "leader");
+  return [importNotice(definition), tiles(
+    tile("Partitions", number(t.partitions), [leaders, scope, ` at ${clock(t.time)} UTC`]),
+    tile("Uploaded records", size.records, ["With compacted and aborted ones", streams?.some((s) => s.unpublished) && "; more await upload"]),
+    tile("Stored size", size.size, "Estimated, after compression"),
+    tile("Retention", retentionOf(definition), `Cleanup policy ${definition.configs["cleanup.policy"]}`))];
+}
+
+// Returns a topic's figures and its current tab. latest returns the topic's newest definition.
+function topicBody(page, t, latest) {
+  const list = new RowList(page.params, true), other = new Map(Object.entries({ partitions, consumers, settings })).get(page.params.tab);
+  const { sources, content } = other ? { sources: [], content: other(page, t) } : records(page, t, list);
+  const shown = new Set(sources.map((source) => source.stream));
+  const figures = h("div", { class: "region" }, summary(t, t)); // they stay if a writer without a successor fails the listing
+  const refresh = async () => {
+    const streams = await streamsOf(page.api, streamPrefix(t), t.topic);
+    list.sync(streams.filter((s) => shown.has(s.stream)));
+    patch(figures, summary(t, latest(), streams));
+  };
+  return [t.partitions > WINDOW ? page.pollSlowly(refresh, []) : page.poll(refresh, []), figures,
+    tabs("topic", page.params, ["Records", "Partitions", "Consumers", "Settings"]), content];
+}
+
+function openTopic(page, latest) {
+  const { name, tab, partition } = page.params, body = h("div", { class: "region" });
+  return [page.once(async () => {
+    const wanted = partition ?? page.params.first ?? "0", first = partition ? wanted - (wanted % WINDOW) : Number(wanted);
+    const t = /^\d+$/.test(wanted) && { ...(await describe(page.api, name, first, WINDOW)), first, time: Date.now() };
+    if (!t.details?.[wanted - first]) return card(null, `The topic has no partition ${wanted}. `, link("Show all partitions", "topic", { name, tab }));
+    patch(body, topicBody(page, t, latest));
+  }), body];
 }
 
 export function topic(page) {
-  const { name, tab, partition } = page.params;
+  const { name, tab } = page.params;
   if (!name) return topics(page);
-  const body = h("div", { class: "region" }), content = new Map(Object.entries({ partitions, consumers, settings })).get(tab) ?? records;
-  return [heading("Topics", "topics", name), page.once(async () => {
-    const wanted = partition ?? page.params.first ?? "0", first = partition ? wanted - (wanted % WINDOW) : Number(wanted);
-    const t = /^\d+$/.test(wanted) && { ...(await describe(page.api, name, first, WINDOW)), first };
-    if (!t.details?.[wanted - first]) return card(null, `The topic has no partition ${wanted}. `, link("Show all partitions", "topic", { name, tab }));
-    body.append(importNotice(t), summary(page, t), tabs("topic", page.params, ["Records", "Partitions", "Consumers", "Settings"]), ...[content(page, t)].flat());
-  }), body];
+  const body = new Section(page), showsConfigs = tab === "settings" || tab === "partitions";
+  let definition;
+  return [heading("Topics", "topics", name), page.poll(async () => {
+    definition = await body.dependOn(describe(page.api, name, AFTER_LAST, 1));
+    // A change of a config must not restart a search or a live tail.
+    body.show(JSON.stringify(showsConfigs ? definition : definition.partitions), (part) => openTopic(part, () => definition));
+  }), body.element];
 }

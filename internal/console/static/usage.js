@@ -1,9 +1,11 @@
 // Stored bytes and their cost, as in strandline du.
-import { badge, card, h, link, note, svg, table } from "./dom.js";
-import { bytes, count, dollars, number, relative, sum } from "./format.js";
-import { treemap } from "./treemap.js";
+import { badge, card, h, link, note, patch, svg } from "./dom.js";
+import { bytes, count, dollars, number, qualified, relative, sum } from "./format.js";
+import { Listing } from "./listing.js";
+import { Treemap } from "./treemap.js";
+import { entryHref, streamsHref, usageCells } from "./usagemap.js";
 
-const LEAST_SHARE = 0.005; // a smaller cell would be too small to select
+const ENTRIES = 1000; // of one prefix; the Streams view lists the others
 const PARTS = [
   { field: "live", style: "settled", title: "Live data" },
   { field: "deleted", style: "local", title: "Deleted or replaced data" },
@@ -11,8 +13,8 @@ const PARTS = [
   { field: "metadata", style: "deleted", title: "Metadata" },
 ];
 
-const cost = ({ dollars_per_month: n }) => (n > 0 && n < 0.01 ? "<$0.01" : dollars(n));
-const figures = (size) => [number(size.streams), (size.estimated ? "~" : "") + number(size.rows), bytes(size.bytes), cost(size)];
+const cost = (size) => dollars(size.dollars_per_month);
+const figures = (size) => [number(size.streams), qualified(number(size.rows), size), bytes(size.bytes), cost(size)];
 
 function removal({ deleted, time }) {
   const due = deleted.next_deadline && new Set([deleted.next_deadline, deleted.last_deadline].map((deadline) => relative(deadline, time)));
@@ -47,37 +49,30 @@ function breadcrumbs(prefix) {
   return h("nav", { class: "crumbs", "aria-label": "Prefix" }, ["All streams", ...levels].map(crumb));
 }
 
-// A prefix opens its next level, and a stream its rows if this process serves them.
-function entryLink(entry, content, style, role) {
-  if (entry.kind !== "stream") return link(content, "storage", { prefix: entry.name }, style);
-  return role === "auditor" ? h("span", { class: style }, content) : link(content, "stream", { name: entry.name }, style);
-}
+const nameLink = (text, href) => h(href ? "a" : "span", { href, class: "name" }, text);
 
-function picture({ prefix, entries, total }, role) {
-  const shown = entries.filter((entry) => entry.bytes >= LEAST_SHARE * total.bytes);
-  const cells = shown.map((entry) => {
-    const label = [h("b", {}, entry.name.slice(prefix.lastIndexOf("/") + 1) || entry.name), h("span", {}, `${bytes(entry.bytes)} · ${cost(entry)}`)];
-    return { weight: entry.bytes, element: entryLink(entry, label, `cell of-${entry.kind}`, role) };
-  });
-  const rest = (field) => total[field] - sum(shown, (entry) => entry[field]);
-  const others = h("span", { class: "cell" }, h("b", {}, count(rest("streams"), "small stream")), h("span", {}, bytes(rest("bytes"))));
-  return treemap("Live data by size", [...cells, { weight: rest("bytes"), element: others }]);
-}
+const entryColumns = (role) => ({
+  label: "Filter by name", text: (entry) => entry.name, headings: ["Name", "Kind", ">Streams", ">Rows", ">Stored", ">Per month"],
+  cells: (entry) => [nameLink(entry.name, entryHref(entry, role)), badge(entry.kind), ...figures(entry)],
+  empty: "No uploaded rows.", size: 10,
+});
 
-function liveCard(report, role) {
-  const { prefix, entries, other, total } = report;
-  const rows = entries.map((entry) => [entryLink(entry, entry.name, "name", role), badge(entry.kind), ...figures(entry)]);
-  if (other) rows.push(["Others", "", ...figures(other)]);
-  return card(`Live data: ${bytes(total.bytes)}, ${cost(total)} a month`, breadcrumbs(prefix),
-    entries.length > 0 && picture(report, role),
-    h("div", { class: "short" }, table(["Name", "Kind", ">Streams", ">Rows", ">Stored", ">Per month"], rows, "No uploaded rows.")),
-    note(report.limited && "This covers only the streams of your token. ",
-      `Select a prefix or topic to see what it holds. Costs are at $${report.dollars_per_gib_month} per GiB-month, without requests.`));
+function explanation({ prefix, other, limited, dollars_per_gib_month: price }, role) {
+  const all = streamsHref(prefix, role);
+  return note(limited && "This covers only the streams of your token. ", `Select a prefix or topic to see what it holds. Costs are at $${price} per GiB-month, without requests.`,
+    other && [` The table has the ${number(ENTRIES)} largest entries, and omits ${count(other.streams, "stream")} with ${bytes(other.bytes)}. `, all && nameLink("List all streams", all)]);
 }
 
 export function storedBytes(page, role) {
-  return page.pollSlowly(async () => {
-    const report = await page.api.json("v1/usage", { prefix: page.params.prefix });
-    return [report.bucket && bucketCard(report.bucket), liveCard(report, role)];
-  });
+  const [above, below] = [h("div"), h("div")], map = new Treemap("Live data by size"), list = new Listing(page, "storage", entryColumns(role));
+  const live = Object.assign(card(null, above, map.element, list.element, below), { hidden: true });
+  return [page.pollSlowly(async () => {
+    const report = await page.api.json("v1/usage", { prefix: page.params.prefix, limit: ENTRIES });
+    live.hidden = false;
+    patch(above, h("h2", {}, `Live data: ${bytes(report.total.bytes)}, ${cost(report.total)} a month`), breadcrumbs(report.prefix));
+    map.show(usageCells(report, map.area, role));
+    list.show(report.entries);
+    patch(below, explanation(report, role));
+    return report.bucket && bucketCard(report.bucket);
+  }), live];
 }

@@ -1,5 +1,6 @@
 // The SCRAM users and ACLs of the Kafka listener.
-import { badge, card, code, h, link, note, tabs, tile, tiles, warning } from "./dom.js";
+import { command } from "./commands.js";
+import { badge, card, code, h, link, loadedAt, note, tabs, tile, tiles, warning } from "./dom.js";
 import { count, number } from "./format.js";
 import { Listing } from "./listing.js";
 
@@ -54,9 +55,9 @@ export function users(page) {
     list.show(showsACLs ? all.acls : all.users);
     const principals = new Set(all.acls.map((acl) => acl.principal));
     return [
-      all.suspended && warning("Only tokens can log in, because a rebuild may have restored revoked rights. Check the users and ACLs, then run ", code("strandline retention confirm"), "."),
+      all.suspended && warning("Only tokens can log in, because a rebuild may have restored revoked rights. Check the users and ACLs, then run ", command("retention confirm"), "."),
       tiles(tile("Users", number(all.users.length), "With a SCRAM password"), tile("ACLs", number(all.acls.length), `For ${count(principals.size, "principal")}`)),
-      tabs("users", page.params, ["SCRAM users", "ACLs"]),
+      note(loadedAt()), tabs("users", page.params, ["SCRAM users", "ACLs"]),
     ];
   });
   return [h("h1", {}, "Users and ACLs"), summary, list.element];
