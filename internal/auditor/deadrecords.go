@@ -30,6 +30,9 @@ type deadFinding struct {
 	purge   bool  // the deadline is now
 }
 
+// GCMaxAge is the effective Config.GCMaxAge.
+func (a *Auditor) GCMaxAge() time.Duration { return a.cfg.GCMaxAge }
+
 // planRecord applies a finding. A deadline only ever moves earlier.
 func planRecord(d catalog.DeadBytes, f deadFinding, now time.Time, maxAge time.Duration) catalog.DeadBytes {
 	if d.Since.IsZero() {

@@ -77,7 +77,7 @@ func (s *Session) Trim(ctx context.Context, stream string, below Position, o Del
 	if err != nil {
 		return out, err
 	}
-	change := s.attempting(event{eventTrim, stream, "rows before " + below.Pos.String() + " deleted"})
+	change := s.attempting(trimEvent(stream, below.Pos.String(), o.Purge))
 	mayHaveTrimmed := false
 	out.Taken, err = s.trim(ctx, stream, o, func(ctx context.Context, _ bool) (err error) {
 		out.Unchanged = !mayHaveTrimmed && hasNoRowBefore(ctx, s.catalog, stream, below.Pos)
@@ -128,7 +128,7 @@ func (s *Session) TrimBefore(ctx context.Context, stream string, t time.Time, o 
 	if err != nil {
 		return out, err
 	}
-	change := s.attempting(event{eventTrim, stream, "rows before " + t.UTC().Format(time.RFC3339) + " deleted"})
+	change := s.attempting(trimEvent(stream, t.UTC().Format(time.RFC3339), o.Purge))
 	mayHaveTrimmed := false
 	out.Taken, err = s.trim(ctx, stream, o, func(ctx context.Context, hasAllRows bool) (err error) {
 		trim := s.streams.TrimWithin

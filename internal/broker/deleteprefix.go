@@ -339,7 +339,7 @@ func (d *prefixDeletion) deleteIn(ctx context.Context, chains []segment.Chain, i
 			d.recording.Committed(ctx, outcome(streams, nil))
 		case streams > 0 && !announced: // a crash before the last batch must not hide who deleted the first
 			announced = true
-			d.recording.Committed(ctx, Outcome{Kind: eventDeletePrefix, Subject: d.q.Prefix, Detail: "delete started"})
+			d.recording.Committed(ctx, Outcome{Kind: eventDeletePrefix, Subject: d.q.Prefix, Detail: prefixStarted})
 		}
 	}
 	done, err := d.streams.DeletePrefix(ctx, d.q.Prefix, streamops.DeleteOptions{Purge: d.q.Purge, Only: selected, Progress: &d.progress, Committed: record})

@@ -84,7 +84,7 @@ func (s *Session) newReceiptRun(ctx context.Context, purges bool, p Purge) (*rec
 	}
 	selection := erasure.SelectionOf("prefix", p.Prefixes...)
 	if p.Stream != "" {
-		selection = erasure.SelectionOf("stream", p.Stream)
+		selection = streamSet{name: p.Stream}.selection()
 	}
 	r.wanted, r.receipt = true, s.NewReceipt(p.Kind, p.Reference, selection)
 	return r, nil

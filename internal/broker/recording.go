@@ -6,6 +6,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/dbsession"
 	"github.com/strandline/strandline/internal/recovery/journal"
+	"github.com/strandline/strandline/internal/streams/erasure"
 )
 
 // Recording stores one event for each change of a request, across its attempts. Events that cannot
@@ -45,7 +46,7 @@ func (r *Recording) Finish(ctx context.Context, changes ...Outcome) {
 		undone := stored && IsAny(c.Err, journal.ErrUndone, catalog.ErrSessionEnded)
 		switch {
 		case undone, !stored && mayHaveApplied(c.Err):
-			row.Detail += "; the request failed, and may not have been applied"
+			row.Detail += doubtSuffix
 			doubtful = append(doubtful, row)
 		case !stored:
 			unrecorded = append(unrecorded, c)
@@ -90,7 +91,7 @@ func (s *Session) eventRow(o Outcome) catalog.AuditRow {
 	return row
 }
 
-// requester names the caller in events and receipts. It is empty if the caller is anonymous.
+// requester names the caller in events and receipts. It is empty for the work of a server itself.
 func (s *Session) requester() string {
 	switch token := s.token.Load(); {
 	case token != nil:
@@ -99,6 +100,8 @@ func (s *Session) requester() string {
 		return loggedName(s.caller.Principal.Name)
 	case s.caller.LocalUser != "":
 		return journal.LocalUserPrefix + loggedName(s.caller.LocalUser)
+	case s.caller.Address != "":
+		return loggedName(s.caller.Address) + erasure.Unauthenticated
 	}
 	return s.opts.LocalUser
 }

@@ -33,6 +33,8 @@ type Caller struct {
 	OnBehalfOf string
 	// LocalUser is the account that a command reports for itself. It counts only without a token.
 	LocalUser string
+	// Address is the client's host. It names a caller that has none of the above.
+	Address string
 	// Charged means that the request's rows were already admitted against the token's append rate.
 	Charged bool
 	// These identify the request in an owner's logs and traces. All are optional.

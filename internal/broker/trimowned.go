@@ -107,7 +107,7 @@ func (s *Session) trimPage(ctx context.Context, cuts []catalog.StreamCut) error 
 	err := s.streams.Trim(ctx, cuts)
 	outcomes := make([]Outcome, len(cuts))
 	for i, cut := range cuts {
-		outcomes[i] = Outcome{Kind: eventTrim, Subject: cut.Name, Detail: "rows before " + cut.Below.String() + " deleted", Err: err}
+		outcomes[i] = trimEvent(cut.Name, cut.Below.String(), false).outcome(err)
 	}
 	s.RecordEvents(ctx, outcomes)
 	moved := slices.ContainsFunc(cuts, func(cut catalog.StreamCut) bool { return !s.StreamLog(cut.Name).Exists() })

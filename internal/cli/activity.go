@@ -38,5 +38,5 @@ func (l *activityLog) sample() (*auditor.Summary, []health.Activity) {
 }
 
 func (t *tier) workReporter(aud *auditor.Auditor) *health.WorkReporter {
-	return &health.WorkReporter{Catalog: t.Catalog, Classes: t.Classes, Logger: aud.Logger, ID: aud.ID, Summary: aud.Summary}
+	return &health.WorkReporter{Catalog: t.Catalog, Classes: t.Classes, Logger: aud.Logger, ID: aud.ID, Summary: aud.Summary, GCMaxAge: aud.GCMaxAge()}
 }

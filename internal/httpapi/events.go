@@ -5,14 +5,14 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"slices"
+	"net/url"
 	"strconv"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/catalog/streambatch"
 	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/server/health"
 )
 
 // Page sizes of events and objects.
@@ -40,55 +40,33 @@ type EventPage struct {
 // Events returns up to limit events with IDs below before, or the newest if before is 0.
 func Events(ctx context.Context, cat catalog.Inspector, before int64, limit int) (EventPage, error) {
 	page := EventPage{Events: []Event{}}
-	oldest, err := cat.AuditRows(ctx, 0, 1)
-	if err != nil || len(oldest) == 0 {
-		return page, err
-	}
-	high, err := streambatch.LastEvent(ctx, cat)
+	err := health.EachEvent(ctx, cat, before, max(limit, DefaultPage), func(r catalog.AuditRow) (more bool) {
+		if len(page.Events) == limit {
+			page.Next = page.Events[limit-1].ID
+			return false
+		}
+		page.Events = append(page.Events, Event{r.Seq, r.Time.UTC(), r.Kind, r.Subject, r.Detail})
+		return true
+	})
+	return page, err
+}
+
+func eventPageOf(q url.Values) (before int64, limit int, _ error) {
+	limit, err := limitOf(q.Get("limit"), DefaultPage, MaxPage)
 	if err != nil {
-		return page, err
+		return 0, 0, err
 	}
-	if before > 0 {
-		high = min(high, before-1)
+	before, err = strconv.ParseInt(cmp.Or(q.Get("before"), "0"), 10, 64)
+	if err != nil || before < 0 {
+		return 0, 0, fmt.Errorf("%w: before=%.64q: use an event ID", broker.ErrInvalid, q.Get("before"))
 	}
-	// The table is read forwards and its IDs can have gaps, so step back one window at a time.
-	// Old incidents can be millions of IDs apart, so the steps grow while their events fit into a window.
-	window := max(limit, DefaultPage)
-	for step := int64(window); high >= oldest[0].Seq; {
-		low := max(0, high-step)
-		rows, err := cat.AuditRows(ctx, low, window)
-		if err != nil {
-			return page, err
-		}
-		if len(rows) == window && rows[window-1].Seq < high {
-			step /= 2
-			continue
-		}
-		for _, r := range slices.Backward(rows) {
-			if r.Seq > high {
-				continue
-			}
-			if len(page.Events) == limit {
-				page.Next = page.Events[limit-1].ID
-				return page, nil
-			}
-			page.Events = append(page.Events, Event{r.Seq, r.Time.UTC(), r.Kind, r.Subject, r.Detail})
-		}
-		high = low
-		step *= 2
-	}
-	return page, nil
+	return before, limit, nil
 }
 
 func (s *server) events(r *http.Request, cat catalog.Catalog) (EventPage, error) {
-	q := r.URL.Query()
-	limit, err := limitOf(q.Get("limit"), DefaultPage, MaxPage)
+	before, limit, err := eventPageOf(r.URL.Query())
 	if err != nil {
 		return EventPage{}, err
-	}
-	before, err := strconv.ParseInt(cmp.Or(q.Get("before"), "0"), 10, 64)
-	if err != nil || before < 0 {
-		return EventPage{}, fmt.Errorf("%w: before=%.64q: use an event ID", broker.ErrInvalid, q.Get("before"))
 	}
 	page, err := Events(r.Context(), cat, before, limit)
 	if err != nil {

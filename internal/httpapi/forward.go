@@ -217,6 +217,9 @@ func (f *forwarding) relay(whileOwner context.Context, owner string) error {
 	}
 	header := f.r.Header.Clone()
 	header.Set(requestHeader, requestID(f.w))
+	if !f.appends {
+		header.Set(clientHeader, callerOf(f.w, f.r).Address)
+	}
 	if f.server.Guard != nil { // an older owner does not accept Basic
 		if token := callerOf(f.w, f.r).Token; token != "" {
 			header.Set("Authorization", "Bearer "+token)

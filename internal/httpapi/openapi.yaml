@@ -1340,6 +1340,26 @@ paths:
       responses:
         "200": {$ref: "#/components/responses/document"}
         default: {$ref: "#/components/responses/problem"}
+  /v1/deletes:
+    get:
+      operationId: listDeletes
+      x-scope: view
+      x-kind: filtered
+      summary: List deletes, trims and erasures, newest first, and when their rows leave the bucket
+      description: >-
+        Returns `{time, deletes, next?}`. Each delete has `time`, its event's `kind`, `leaves_by` and `state`, and where
+        they apply `name`, `name_erased`, `before`, `streams`, `rows`, `rows_estimated`, `by`, `by_other`, `purge`,
+        `uncertain`, `receipt`, `reference` and `removed_at`. The state is `scheduled` before `leaves_by`, and `removed` with
+        a complete receipt. Otherwise it is `overdue` while work remains that may be its own, and else `elapsed`.
+        A limited token sees its own deletes, and those of its streams without their callers and receipts.
+      parameters:
+        - {name: stream, in: query, description: Only deletes of this stream or of a prefix of it., schema: {type: string}}
+        - {name: prefix, in: query, description: Only deletes that can cover a stream with this prefix., schema: {type: string}}
+        - {name: before, in: query, description: The previous page's next., schema: {type: integer, minimum: 0}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+      responses:
+        "200": {$ref: "#/components/responses/document"}
+        default: {$ref: "#/components/responses/problem"}
   /v1/storage:
     get:
       operationId: storage

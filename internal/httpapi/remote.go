@@ -14,6 +14,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
+	"net/url"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -52,6 +53,7 @@ const (
 var forwardedHeaders = []string{
 	"Authorization", "Accept", "Content-Type", "Content-Encoding", "Traceparent", "Tracestate", "User-Agent",
 	idempotencyHeader, producersOfHeader, lastEventHeader, endMarkerHeader, requestHeader, decodeHeader, processedHeader,
+	LocalUserHeader, clientHeader,
 }
 
 // Remote is the broker's transport between writers.
@@ -123,7 +125,10 @@ type peerCall struct {
 // callFor returns a request on behalf of a caller.
 func callFor(c broker.Caller, method, target string) peerCall {
 	header := http.Header{}
-	for name, value := range map[string]string{requestHeader: c.RequestID, "Traceparent": c.TraceParent, "Tracestate": c.TraceState} {
+	for name, value := range map[string]string{
+		requestHeader: c.RequestID, "Traceparent": c.TraceParent, "Tracestate": c.TraceState,
+		LocalUserHeader: url.PathEscape(c.LocalUser), clientHeader: c.Address,
+	} {
 		if value != "" {
 			header.Set(name, value)
 		}

@@ -145,6 +145,7 @@ func (s *server) table() []route {
 		global(off(unary("GET", "/v1/status", ScopeRead, replying(s, s.status), "objects", "writers", "probe", "partial"), !s.Broker.Inspects())),
 		global(off(unary("GET", "/v1/explain", ScopeRead, replying(s, s.explain), "key", "stream", "pos", "read"), !s.Broker.Inspects())),
 		global(inventoryRoute(s, "/v1/events", s.events, "before", "limit")),
+		filtered(unary("GET", "/v1/deletes", ScopeRead, replying(s, s.listDeletes), "stream", "prefix", "before", "limit")),
 		global(inventoryRoute(s, "/v1/storage", s.storage)),
 		filtered(unary("GET", "/v1/usage", ScopeRead, replying(s, s.usage), "prefix", "depth", "limit")),
 		global(inventoryRoute(s, "/v1/activity", s.activity)),

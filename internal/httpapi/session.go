@@ -1,6 +1,8 @@
 package httpapi
 
 import (
+	"cmp"
+	"net"
 	"net/http"
 	"net/url"
 
@@ -10,6 +12,9 @@ import (
 
 // LocalUserHeader has the percent-encoded account of a command that has opened the catalog, and passes a change to a writer.
 const LocalUserHeader = "Strandline-Local-User"
+
+// clientHeader has broker.Caller.Address in a request that a writer forwards.
+const clientHeader = "Strandline-Client-Address"
 
 // session returns the broker session of a request.
 func (s *server) session(w http.ResponseWriter, r *http.Request) *broker.Session {
@@ -25,11 +30,14 @@ func callerOf(w http.ResponseWriter, r *http.Request) broker.Caller {
 		TraceParent: headerValue(r.Header, "Traceparent"), TraceState: headerValue(r.Header, "Tracestate"),
 	}
 	c.LocalUser, _ = url.PathUnescape(headerValue(r.Header, LocalUserHeader)) // an invalid name is left out
+	// A request from this process has no address.
+	c.Address, _, _ = net.SplitHostPort(r.RemoteAddr)
 	switch headerValue(r.Header, forwardHeader) {
 	case forwardOff:
 		c.Forwarding = broker.ForwardDeclined
 	case forwardDone:
 		c.Forwarding, c.OnBehalfOf = broker.ForwardDone, headerValue(r.Header, onBehalfHeader)
+		c.Address = cmp.Or(headerValue(r.Header, clientHeader), c.Address)
 	}
 	return c
 }

@@ -86,7 +86,7 @@ func survivesRevocation(key kmsg.Key) bool {
 
 // session is new for each request, and never forwards.
 func (c *conn) session() *broker.Session {
-	caller := broker.Caller{Token: c.identity.Token, Forwarding: broker.ForwardDeclined}
+	caller := broker.Caller{Token: c.identity.Token, Address: c.host, Forwarding: broker.ForwardDeclined}
 	if name := c.identity.Principal; name != "" {
 		caller.Principal = acl.Principal{Name: name, Host: c.host}
 	}

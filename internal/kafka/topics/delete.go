@@ -92,9 +92,9 @@ type requestedDeletion struct {
 func outcomesOf(all []*requestedDeletion) []broker.Outcome {
 	outcomes := make([]broker.Outcome, len(all))
 	for i, d := range all {
-		outcomes[i] = broker.Outcome{Kind: "topic-delete", Subject: d.name, Detail: "deleted", Err: *d.result}
+		outcomes[i] = broker.Outcome{Kind: broker.EventTopicDelete, Subject: d.name, Detail: "deleted", Err: *d.result}
 		if d.purge {
-			outcomes[i].Detail = "deleted with a purge"
+			outcomes[i].Detail = broker.TopicPurgedVerb
 		}
 	}
 	return outcomes

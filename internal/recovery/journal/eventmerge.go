@@ -31,7 +31,7 @@ func (s *EventSet) AddEntry(events []Event) {
 		case !known:
 			i = len(s.events)
 			s.events, s.alike[key] = append(s.events, e), append(s.alike[key], i)
-		case isPlaceholder(name):
+		case IsPlaceholder(name):
 			s.events[i] = e
 		}
 		taken[i] = true
@@ -43,7 +43,7 @@ func (s *EventSet) copyOf(name string, candidates []int, taken map[int]bool) (in
 		if taken[i] {
 			continue
 		}
-		if other := erasableName(s.events[i]); other == name || isPlaceholder(other) || isPlaceholder(name) {
+		if other := erasableName(s.events[i]); other == name || IsPlaceholder(other) || IsPlaceholder(name) {
 			return i, true
 		}
 	}

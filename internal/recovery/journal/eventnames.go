@@ -42,7 +42,7 @@ const PurgedVerb = "deleted and purged"
 
 // PurgesPrefix reports whether an event records the purge of a prefix that it still names.
 func PurgesPrefix(r catalog.AuditRow) bool {
-	return r.Kind == "delete-prefix" && !isPlaceholder(r.Subject) && strings.Contains(r.Detail, PurgedVerb)
+	return r.Kind == "delete-prefix" && !IsPlaceholder(r.Subject) && strings.Contains(r.Detail, PurgedVerb)
 }
 
 // eventsOnStreams are the kinds of events whose subject can be a stream's name.
@@ -73,14 +73,15 @@ func replaceStream(r catalog.AuditRow, placeholder string) catalog.AuditRow {
 	return r
 }
 
-func isPlaceholder(name string) bool { return name == PurgedName || name == forgottenName }
+// IsPlaceholder reports whether an event's subject stands for a name that was erased.
+func IsPlaceholder(name string) bool { return name == PurgedName || name == forgottenName }
 
 // eraseForgotten returns the events without the names that the catalog no longer has. The auditor
 // replaces the journal after it has forgotten a stream, which therefore erases the name from events too.
 func eraseForgotten(ctx context.Context, cat catalog.Catalog, events []Event, exists map[string]bool) ([]Event, error) {
 	missing := missingNames{}
 	for _, e := range events {
-		if name := streamOf(e.row()); name != "" && !isPlaceholder(name) && !exists[name] {
+		if name := streamOf(e.row()); name != "" && !IsPlaceholder(name) && !exists[name] {
 			missing[name] = missing[name] || e.Kind == "delete-prefix"
 		}
 	}

@@ -5,4 +5,5 @@
 //
 // [ReadUsage] and [ReadBucketUsage] sum what is stored, from the catalog alone. A [WorkReporter] runs
 // alongside each auditor, and stores its recent work and the sizes that the catalog would lack.
+// A [Schedule] gives the dates by which deleted rows leave the bucket.
 package health

@@ -172,6 +172,13 @@ func (r *reading) backlogs(ctx context.Context) error {
 		return err
 	}
 	r.Dead = catalog.SumDead(dead, r.Time)
+	if len(dead) > 0 {
+		schedule, err := ReadSchedule(ctx, r.node.Catalog)
+		if err != nil {
+			return err
+		}
+		r.DeadRemoval = schedule.removalOf(dead)
+	}
 	if r.Receipts, err = erasure.CountPending(ctx, r.state, r.Time); err != nil {
 		return err
 	}

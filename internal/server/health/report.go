@@ -1,10 +1,8 @@
 package health
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/strandline/strandline/internal/auditor"
@@ -25,6 +23,8 @@ type Report struct {
 	// Audit and Activity are set if this process runs an auditor.
 	Audit    *auditor.Summary `json:"auditor,omitempty"`
 	Activity []Activity       `json:"activity,omitempty"`
+	// DeletionPaused is why that auditor deletes nothing.
+	DeletionPaused string `json:"deletion_paused,omitempty"`
 }
 
 // Server lets a client behind a load balancer tell the processes apart.
@@ -91,8 +91,8 @@ func (p Process) Report(ctx context.Context, st *Status, notReady error) (_ *Rep
 	if len(st.Left) > 0 {
 		add("This disk has unpublished rows of "+printable.Count(len(st.Left), "shard")+" that this writer does not serve.", "Follow the instructions in this writer's log.")
 	}
-	if out.Audit != nil && len(out.Audit.Holds) > 0 {
-		add("Deletion is paused: "+cmp.Or(out.Audit.Held, strings.Join(out.Audit.Holds, ", ")), "Check the auditor's log, then run: strandline doctor")
+	if out.DeletionPaused = pauseReason(out.Audit); out.DeletionPaused != "" {
+		add("Deletion is paused: "+out.DeletionPaused, "Check the auditor's log, then run: strandline doctor")
 	}
 	if p.Address != nil {
 		out.Server = &Server{p.Address(), out.Problems[shared:]}

@@ -44,6 +44,8 @@ type Status struct {
 	Unregistered []string `json:"unregistered,omitempty"`
 	// Dead are the deleted rows that are still stored.
 	Dead catalog.DeadTotals `json:"dead"`
+	// DeadRemoval is when they leave the bucket.
+	DeadRemoval DeadRemoval `json:"dead_removal,omitzero"`
 	// Receipts counts the erasures and purges that are not complete.
 	Receipts erasure.Totals `json:"receipts,omitzero"`
 	// Cleaning covers the partitions of compacted topics in which an auditor has seen rows.

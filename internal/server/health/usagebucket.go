@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -37,6 +38,7 @@ type BucketUsage struct {
 // DeletedUsage is the deleted rows and the replaced objects that are still stored.
 type DeletedUsage struct {
 	Stored
+	Removal
 	// The deadlines are when an auditor is due to delete or rewrite the first and the last object.
 	NextDeadline time.Time `json:"next_deadline,omitzero"`
 	LastDeadline time.Time `json:"last_deadline,omitzero"`
@@ -46,15 +48,22 @@ type DeletedUsage struct {
 	UnmeasuredObjects int64 `json:"unmeasured_objects,omitempty"`
 }
 
-func (d *DeletedUsage) add(bytes int64, deadline time.Time) {
+// addRewritten adds deleted bytes whose removal starts at a deadline.
+func (s *bucketScan) addRewritten(bytes int64, deadline time.Time) {
+	s.addDeleted(bytes, deadline, s.schedule.LeavesBy(deadline))
+}
+
+func (s *bucketScan) addDeleted(bytes int64, deadline, leavesBy time.Time) {
 	if bytes <= 0 {
 		return
 	}
+	d := &s.Deleted
 	d.addBytes(bytes)
 	if deadline.IsZero() || !deadline.Before(catalog.Parked) {
 		d.UnscheduledBytes += bytes
 		return
 	}
+	d.add(leavesBy, s.Time)
 	d.NextDeadline = earlierDeadline(d.NextDeadline, deadline.UTC())
 	if deadline.After(d.LastDeadline) {
 		d.LastDeadline = deadline.UTC()
@@ -65,6 +74,7 @@ func (d *DeletedUsage) add(bytes int64, deadline time.Time) {
 type bucketScan struct {
 	BucketUsage
 	cat      catalog.Catalog
+	schedule Schedule
 	grace    time.Duration
 	measured measuredSizes
 	// unrecorded means that no auditor has run since a rebuild, so deleted rows have neither a ref nor a dead-bytes record.
@@ -91,15 +101,11 @@ func ReadBucketUsage(ctx context.Context, cat catalog.Catalog, live Stored) (*Bu
 }
 
 func (s *bucketScan) run(ctx context.Context) error {
-	settings, err := s.cat.Settings(ctx)
+	schedule, err := ReadSchedule(ctx, s.cat)
 	if err != nil {
 		return err
 	}
-	now, err := s.cat.Now(ctx)
-	if err != nil {
-		return err
-	}
-	s.Time, s.grace = now.UTC(), settings.ReadGrace.Deleting(now, catalog.DefaultReadGrace)
+	s.schedule, s.Time, s.grace = schedule, schedule.Now, schedule.readGrace.Deleting(schedule.Now, catalog.DefaultReadGrace)
 	if _, err := statetable.Load(ctx, s.cat, measuredSizesKey, &s.measured); err != nil {
 		return err
 	}
@@ -132,7 +138,7 @@ func (s *bucketScan) addSettled(ctx context.Context, prefix string, page int) er
 		if !m.Confirmed { // a second check follows
 			deadline = deadline.Add(s.grace)
 		}
-		s.Deleted.add(size, deadline)
+		s.addDeleted(size, deadline, deadline.Add(erasure.CheckTime(s.grace)))
 	}
 	objects := objectCursor(s.cat, prefix, page)
 	objects.each(ctx, prefix, func(o *catalog.ObjectSize) {
@@ -163,5 +169,5 @@ func (s *bucketScan) addReferenced(o *catalog.ObjectSize, dead catalog.DeadBytes
 		footer = max(measured-data, 0)
 	}
 	s.Metadata.addBytes(footer)
-	s.Deleted.add(data-o.LiveBytes, dead.Deadline)
+	s.addRewritten(data-o.LiveBytes, dead.Deadline)
 }

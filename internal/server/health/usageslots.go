@@ -64,11 +64,11 @@ func (s *bucketScan) addChains(ctx context.Context) error {
 // addSlots uses a chain's dead-bytes records to tell deleted rows from compacted ones.
 func (s *bucketScan) addSlots(sum slotBytes, records []catalog.DeadBytes) {
 	s.Metadata.addBytes(sum.metadata)
-	s.Deleted.add(sum.expired, s.Time.Add(s.grace))
+	s.addDeleted(sum.expired, s.Time.Add(s.grace), s.schedule.LeavesBy(s.Time))
 	rest := sum.unreferenced + sum.deleted
 	for _, d := range records {
 		recorded := min(rest, d.Bytes)
-		s.Deleted.add(recorded, d.Deadline)
+		s.addRewritten(recorded, d.Deadline)
 		rest -= recorded
 	}
 	// Records are mostly written as refs are removed, so they cover the unreferenced bytes first.
@@ -77,7 +77,7 @@ func (s *bucketScan) addSlots(sum slotBytes, records []catalog.DeadBytes) {
 		copies = 0 // an operator must not conclude that deleted rows have left the bucket
 	}
 	s.Copies.addBytes(copies)
-	s.Deleted.add(rest-copies, time.Time{})
+	s.addRewritten(rest-copies, time.Time{})
 }
 
 // eachSlot visits a chain's stored slots in order, starting with the damaged ones that a trim has kept.

@@ -27,21 +27,26 @@ type WorkReporter struct {
 	Catalog catalog.Catalog
 	Classes objstore.Classes
 	Logger  *slog.Logger
-	// ID and Summary are the auditor's.
-	ID      string
-	Summary func() auditor.Summary
+	// ID, Summary and GCMaxAge are the auditor's. A zero GCMaxAge is not stored.
+	ID       string
+	Summary  func() auditor.Summary
+	GCMaxAge time.Duration
 
 	reported     auditor.Summary
 	measuredWork int
 	measureAfter time.Time
 	// listAt is when to list the records if no more work follows. It is zero if they are up to date.
 	listAt time.Time
+	// maxAgeWork is the amount of work at which GCMaxAge was last stored, or nil.
+	maxAgeWork *int
 }
 
 // Run reports until ctx ends, and returns nil.
 func (r *WorkReporter) Run(ctx context.Context) error {
 	started := time.Now()
+	r.reportMaxAge(ctx)
 	wakeup.Poll{Every: workReportEvery, FixedRate: true}.Repeat(ctx, func() {
+		r.reportMaxAge(ctx)
 		// The records of a new deployment grow quickly for their size, so they are listed more often at first.
 		r.report(ctx, min(recordsMaxAge, time.Since(started)/2))
 	})
@@ -49,6 +54,24 @@ func (r *WorkReporter) Run(ctx context.Context) error {
 	defer cancel()
 	r.reportWork(last, r.Summary())
 	return nil
+}
+
+// reportMaxAge stores the value again after new work, because it may be that of an auditor that has
+// stopped. A single run does not store its value, which applies to no later delete.
+func (r *WorkReporter) reportMaxAge(ctx context.Context) {
+	sum := r.Summary()
+	work := workOnObjects(&sum)
+	stored := r.maxAgeWork != nil && *r.maxAgeWork == work
+	if stored || r.GCMaxAge == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, workReportTime)
+	defer cancel()
+	if err := storeMaxAge(ctx, r.Catalog, r.GCMaxAge); err != nil {
+		r.Logger.Debug("cannot store the auditor's --gc-max-age", "error", err)
+		return
+	}
+	r.maxAgeWork = &work
 }
 
 // Once reports after a single run of the auditor.

@@ -28,6 +28,9 @@ const (
 
 	// MaxReference is the longest reference, in bytes.
 	MaxReference = 200
+
+	// Unauthenticated follows the address of a caller that has no name.
+	Unauthenticated = " (no authentication)"
 )
 
 // Kind is the request that a receipt is for.
@@ -113,7 +116,11 @@ func SelectionOf(kind string, names ...string) uint64 {
 
 // repeatKey is the same for the requests that continue each other.
 func (r *Receipt) repeatKey() string {
-	return fmt.Sprintf("%s%016x%016x", repeatKeys, r.Selection, SelectionOf(string(r.Kind), r.Reference, r.RequestedBy))
+	caller := r.RequestedBy
+	if strings.HasSuffix(caller, Unauthenticated) { // a retry can come from another address
+		caller = ""
+	}
+	return fmt.Sprintf("%s%016x%016x", repeatKeys, r.Selection, SelectionOf(string(r.Kind), r.Reference, caller))
 }
 
 // CheckReference accepts the empty reference, and up to MaxReference bytes of printable UTF-8.

@@ -19,7 +19,13 @@ const (
 	leastCheckTime = 30 * time.Second
 )
 
-// deadlineFrom allows for the three read graces after which a slot is deleted.
+// CheckTime is what a deadline allows for an auditor's own work, besides the graces.
+func CheckTime(readGrace time.Duration) time.Duration { return max(readGrace/4, leastCheckTime) }
+
+// RemovalTime is how long rows can stay in a bucket once their rewrite is due. It allows for the
+// three read graces after which a slot is deleted.
+func RemovalTime(readGrace time.Duration) time.Duration { return 3*readGrace + CheckTime(readGrace) }
+
 func deadlineFrom(ctx context.Context, cat catalog.Catalog) (now, deadline time.Time, _ error) {
 	settings, err := cat.Settings(ctx)
 	if err != nil {
@@ -30,7 +36,7 @@ func deadlineFrom(ctx context.Context, cat catalog.Catalog) (now, deadline time.
 	}
 	now = now.UTC()
 	grace := settings.ReadGrace.Deleting(now, catalog.DefaultReadGrace)
-	return now, now.Add(3*grace + max(grace/4, leastCheckTime)), nil
+	return now, now.Add(RemovalTime(grace)), nil
 }
 
 // PrepareReceipt returns a request's receipt, and the conditional changes that store it. There are

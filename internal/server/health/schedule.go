@@ -1,0 +1,152 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/auditor"
+	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/streams/erasure"
+)
+
+// maxAgeKey exists once an auditor has run with another --gc-max-age than the default.
+const maxAgeKey = statetable.Auditors + "gc-max-age"
+
+// maxAge is the --gc-max-age of the auditor that started or worked last. The lowest value among
+// auditors applies, so that of any running one gives an upper bound.
+type maxAge struct {
+	Value    time.Duration `json:"value_ns"`
+	Previous time.Duration `json:"previous_ns"`
+	Changed  time.Time     `json:"changed_at"`
+}
+
+func (m maxAge) current() time.Duration { return cmp.Or(m.Value, auditor.DefaultGCMaxAge) }
+
+// storeMaxAge writes only if the value differs.
+func storeMaxAge(ctx context.Context, cat catalog.Catalog, value time.Duration) error {
+	return statetable.Update(ctx, cat, maxAgeKey, func(stored *maxAge, _ bool) (bool, error) {
+		if stored.current() == value {
+			return false, nil
+		}
+		now, err := cat.Now(ctx)
+		*stored = maxAge{Value: value, Previous: stored.current(), Changed: now.UTC()}
+		return true, err
+	})
+}
+
+// Schedule tells by when deleted rows leave the bucket, if an auditor keeps up.
+type Schedule struct {
+	// Now is the catalog's time.
+	Now       time.Time
+	readGrace catalog.Margin
+	maxAge    maxAge
+}
+
+// ReadSchedule reads only the catalog.
+func ReadSchedule(ctx context.Context, cat catalog.Catalog) (Schedule, error) {
+	settings, err := cat.Settings(ctx)
+	if err != nil {
+		return Schedule{}, err
+	}
+	now, err := cat.Now(ctx)
+	if err != nil {
+		return Schedule{}, err
+	}
+	s := Schedule{Now: now.UTC(), readGrace: settings.ReadGrace}
+	if _, err := statetable.Load(ctx, cat, maxAgeKey, &s.maxAge); err != nil {
+		return Schedule{}, fmt.Errorf("read the auditors' --gc-max-age: %w", err)
+	}
+	return s, nil
+}
+
+// RewriteDue returns when an auditor starts to remove the rows of a delete without a purge, at the latest.
+func (s Schedule) RewriteDue(deleted time.Time) time.Time {
+	m := s.maxAge
+	due := deleted.Add(m.current())
+	if !deleted.Before(m.Changed) {
+		return due
+	}
+	// A lower value shortens deadlines only from the time of the change.
+	dueBefore := deleted.Add(m.Previous)
+	if due.Before(m.Changed) && due.Before(dueBefore) {
+		return earlierDeadline(dueBefore, m.Changed)
+	}
+	return due
+}
+
+// LeavesBy returns when an object has left the bucket if its rewrite is due at a time.
+func (s Schedule) LeavesBy(rewriteDue time.Time) time.Time {
+	// A shorter grace that was set later does not apply to the time before.
+	began := earlierDeadline(rewriteDue, s.Now)
+	return rewriteDue.Add(erasure.RemovalTime(s.readGrace.Deleting(began, catalog.DefaultReadGrace))).UTC()
+}
+
+// Removal is when some deleted data leaves the bucket. It includes the graces.
+type Removal struct {
+	// LeavesBy is when the last of it has left.
+	LeavesBy time.Time `json:"leaves_by,omitzero"`
+	// OverdueSince is set if some of it should have left already.
+	OverdueSince time.Time `json:"overdue_since,omitzero"`
+}
+
+func (r *Removal) add(leavesBy, now time.Time) {
+	if leavesBy.After(r.LeavesBy) {
+		r.LeavesBy = leavesBy.UTC()
+	}
+	if now.After(leavesBy) {
+		r.OverdueSince = earlierDeadline(r.OverdueSince, leavesBy.UTC())
+	}
+}
+
+// DeadRemoval is the Removal of the objects that still store deleted rows.
+type DeadRemoval struct {
+	Removal
+	// Waiting counts those whose rewrite is not due yet, which a purge would bring forward.
+	Waiting int `json:"waiting_objects,omitempty"`
+}
+
+func (s Schedule) removalOf(dead []catalog.DeadObject) (r DeadRemoval) {
+	for i := range dead {
+		r.add(s.LeavesBy(dead[i].Deadline), s.Now)
+		if dead[i].Deadline.After(s.Now) {
+			r.Waiting++
+		}
+	}
+	return r
+}
+
+// Backlog has the oldest work that removes deleted rows and is not finished.
+type Backlog struct {
+	schedule Schedule
+	// Each is zero if there is none. An auditor serves the marker of a delete at once.
+	rewriteDue, markerDue time.Time
+}
+
+// ReadBacklog reads every dead-bytes record.
+func (s Schedule) ReadBacklog(ctx context.Context, cat catalog.Catalog) (Backlog, error) {
+	dead, err := catalog.DeadObjects(ctx, cat, "")
+	if err != nil {
+		return Backlog{}, err
+	}
+	debts, err := cat.Debts(ctx)
+	if err != nil {
+		return Backlog{}, err
+	}
+	return Backlog{schedule: s, rewriteDue: catalog.SumDead(dead, s.Now).NextDeadline, markerDue: debts.Markers[catalog.DutyTeardown].Oldest}, nil
+}
+
+// Delays reports whether a delete is past its date while work remains that is old enough to be its
+// own. Objects mix the rows of many deletes, so the catalog cannot tell more.
+func (b Backlog) Delays(deleted, rewriteDue time.Time) bool {
+	if !b.schedule.Now.After(b.schedule.LeavesBy(rewriteDue)) {
+		return false
+	}
+	late := func(due, own time.Time) bool {
+		overdue := !due.IsZero() && b.schedule.Now.After(b.schedule.LeavesBy(due))
+		return overdue && due.Before(b.schedule.LeavesBy(own))
+	}
+	return late(b.rewriteDue, rewriteDue) || late(b.markerDue, deleted)
+}
