@@ -1,5 +1,6 @@
 import { activity } from "./activity.js";
-import { badge, card, code, h, list, note, pager, table } from "./dom.js";
+import { removalText } from "./deletes.js";
+import { badge, card, code, h, link, list, note, pager, table } from "./dom.js";
 import { bytes, count, number, relative } from "./format.js";
 
 const DUTIES = {
@@ -23,6 +24,7 @@ const EVENTS = {
   "takeover": ["", "A writer took over %."],
   "close": ["", "A topology change closed %."],
   "mirror": ["", "An operator % the mirror."],
+  "grace": ["", "An operator changed the %."],
   "min-ack": ["", "An operator set the minimum acknowledgement to %."],
   "catalog-failover": ["", "An operator declared database failovers %."],
   "lost-commits": ["bad", "Evidence that the database lost commits was %."],
@@ -102,6 +104,13 @@ function slowConsumers(status) {
   return [...shown, blocking.length > shown.length && `Consumers also lag on ${count(blocking.length - shown.length, "other shard")}.`];
 }
 
+// A purge helps only while a rewrite is not due yet, and no purge is about to bring it forward.
+function deadRows({ dead, dead_removal: removal, markers, receipts }) {
+  const purging = markers.purge?.standing > 0 || receipts?.pending > 0;
+  return [`${bytes(dead.bytes)} of deleted data remains in ${count(dead.objects, "object")}. `, removalText(removal ?? {}),
+    removal?.waiting_objects > 0 && !purging && [" For a stream that is already deleted, ", code("strandline rm --purge"), " skips the wait."]];
+}
+
 function blockers(status) {
   const { dead, auditor: own } = status;
   const condemned = status.chains.reduce((n, chain) => n + chain.condemned - chain.trimmed, 0);
@@ -109,12 +118,12 @@ function blockers(status) {
   const reasons = [
     status.standby?.missing && "PostgreSQL is waiting for a synchronous standby.",
     !status.auditors && !status.standby?.missing && ["No auditor is running. Run ", code("strandline auditor"), "."],
-    own?.holds && `The auditor at ${status.server?.address} has paused deletion: ${own.held || own.holds.join(", ")}.`,
+    status.deletion_paused && `Deletion is paused at ${status.server?.address}: ${status.deletion_paused}.`,
     status.rewriting_held && `Compaction is paused: ${status.rewriting_held}.`,
     ...Object.entries(status.markers).map(([duty, m]) => m.last_error && `The ${duty} job is ${m.last_error.startsWith("deferred: ") ? "waiting for other work" : "failing"}; see the backlog.`),
     ...slowConsumers(status),
-    dead.objects && [`${bytes(dead.bytes)} of deleted rows remain in ${count(dead.objects, "object")}. The next rewrite is due `,
-      when(dead.next_deadline, status), ". For a stream that is already deleted, ", code("strandline rm --purge"), " skips the wait."],
+    status.receipts?.overdue && [link(count(status.receipts.overdue, "receipt"), "receipts", { state: "pending" }), " passed the deadline, so purged or erased rows may still be stored."],
+    dead.objects && deadRows(status),
     condemned && `The read grace (${status.read_grace}) delays the deletion of ${count(condemned, "slot")}.`,
     checks && `The auditor must check ${count(checks, "object")} twice, one read grace (${status.read_grace}) apart, before deleting.`,
   ].filter(Boolean);
@@ -135,7 +144,7 @@ export function auditor(page) {
     const { before } = page.params;
     const [status, { events, next }, work] = await Promise.all([page.api.status(), page.api.json("v1/events", { before, limit: 25 }), page.api.json("v1/activity")]);
     return [
-      !before && [h("div", { class: "columns" }, blockers(status), activity("Recent compactions and deletes", [...work.deletes, ...work.compactions], status.time)), backlog(status)],
+      !before && [h("div", { class: "columns" }, blockers(status), activity("Recent compactions and cleanup", [...work.deletes, ...work.compactions], status.time)), backlog(status)],
       card("Events", table(["When", "Kind", "Event"], events.map((e) => eventRow(e, status)), "No events recorded."),
         pager("auditor", page.params, "before", next)),
     ];
