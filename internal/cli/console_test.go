@@ -110,6 +110,9 @@ func TestConsoleInBrowser(t *testing.T) {
 	tab.See("No objects.")
 	tab.Click("Auditor")
 	tab.Until(`/Deleted \d+ objects? with no live rows/.test(document.body.innerText)`)
+	tab.Click("Storage")
+	seeDelete(tab, "Name removed", "by token writer", "Left the bucket by")
+	tab.Until(`!document.body.innerText.includes("a&b#c")`)
 }
 
 func TestConsoleAfterReshard(t *testing.T) {

@@ -292,7 +292,7 @@ func TestConsoleWithViewAndLimitedTokens(t *testing.T) {
 	tab.Submit("token", keys.tokens["team"])
 	tab.Until(`document.querySelector(".state .error:not([hidden])") && !document.querySelector(".row")`)
 	forbidden := func(_ http.ResponseWriter, r *http.Request) bool {
-		if r.URL.Path == "/metrics" || strings.HasPrefix(r.URL.Path, "/v1/") && !strings.HasPrefix(r.URL.Path, "/v1/streams") && r.URL.Path != "/v1/cursors" && r.URL.Path != "/v1/lag" && r.URL.Path != "/v1/usage" && r.URL.Path != "/v1/receipts" {
+		if r.URL.Path == "/metrics" || strings.HasPrefix(r.URL.Path, "/v1/") && !strings.HasPrefix(r.URL.Path, "/v1/streams") && r.URL.Path != "/v1/cursors" && r.URL.Path != "/v1/lag" && r.URL.Path != "/v1/usage" && r.URL.Path != "/v1/deletes" && r.URL.Path != "/v1/receipts" {
 			t.Errorf("a limited token requested %s", r.URL.Path)
 		}
 		return false

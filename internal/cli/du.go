@@ -114,14 +114,13 @@ func (a *diagnoseCommands) printBucketUsage(b *health.BucketUsage) error {
 }
 
 func removalText(d *health.DeletedUsage) string {
-	if d.NextDeadline.IsZero() {
+	if d.LeavesBy.IsZero() {
 		return ""
 	}
-	next, last := d.NextDeadline.Format(time.RFC3339), d.LastDeadline.Format(time.RFC3339)
-	if next == last {
-		return ", due for removal at " + next
+	if !d.OverdueSince.IsZero() {
+		return ", overdue since " + d.OverdueSince.Format(time.RFC3339)
 	}
-	return ", due for removal from " + next + " to " + last
+	return ", leaves the bucket by " + d.LeavesBy.Add(time.Second-1).Format(time.RFC3339)
 }
 
 func dollarsText(dollars float64) string {

@@ -161,7 +161,7 @@ func TestDuAgreesWithTheBucket(t *testing.T) {
 			if d := s.compare("refs removed").Deleted; d.UnscheduledBytes != 0 || !d.LastDeadline.After(d.NextDeadline) {
 				t.Errorf("all deleted data needs a deadline: %+v", d)
 			}
-			s.run("du").want(t, exitOK, "due for removal from", "second copies", "<$0.01")
+			s.run("du").want(t, exitOK, "leaves the bucket by", "second copies", "<$0.01")
 			var single []streamLine
 			stopOnError(t, json.Unmarshal([]byte(s.run("streams --json --prefix single").out), &single))
 			s.run(fmt.Sprintf("trim single 2.%d", single[0].Last.Seq-29))

@@ -3,6 +3,7 @@ import { token } from "./api.js";
 import { auditor } from "./auditor.js";
 import { setRole } from "./commands.js";
 import { cursors } from "./cursors.js";
+import { deletes } from "./deletes.js";
 import { card, code, field, form, h, link, note } from "./dom.js";
 import { group, groups } from "./groups.js";
 import { overview } from "./overview.js";
@@ -13,8 +14,8 @@ import { stream, streams } from "./streams.js";
 import { topic, topics } from "./topics.js";
 import { users } from "./users.js";
 
-const views = new Map(Object.entries({ overview, topics, topic, groups, group, streams, stream, cursors, storage, explain, auditor, receipts, users }));
-const parents = { topic: "topics", group: "groups", stream: "streams", explain: "storage" };
+const views = new Map(Object.entries({ overview, topics, topic, groups, group, streams, stream, cursors, storage, explain, deletes, auditor, receipts, users }));
+const parents = { topic: "topics", group: "groups", stream: "streams", explain: "storage", deletes: "storage" };
 const unavailable = {
   auditor: ["topics", "groups", "streams", "cursors", "users"],
   cache: ["topics", "groups", "streams", "cursors", "storage", "auditor", "receipts", "users"],

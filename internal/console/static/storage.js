@@ -1,4 +1,4 @@
-import { activity } from "./activity.js";
+import { recentDeletes } from "./deletes.js";
 import { badge, card, h, link, list, loadedAt, note, pager, svg, table, tile, tiles } from "./dom.js";
 import { bytes, count, number, relative, sentence } from "./format.js";
 import { storedBytes } from "./usage.js";
@@ -51,13 +51,13 @@ function objectRow(object) {
 }
 
 export function storage(page, role) {
-  const top = [h("h1", {}, "Storage"), storedBytes(page, role)];
+  const top = [h("h1", {}, "Storage"), storedBytes(page, role), recentDeletes(page)];
   if (page.limited || page.params.prefix) return top; // the other cards cover all streams
   return [
     top,
     page.poll(async () => {
-      const [status, usage, work] = await Promise.all([page.api.status(), page.api.json("v1/storage"), page.api.json("v1/activity")]);
-      return [activity("Recent deletes", work.deletes, status.time), shards(page, status, usage)];
+      const [status, usage] = await Promise.all([page.api.status(), page.api.json("v1/storage")]);
+      return shards(page, status, usage);
     }),
     page.poll(async () => {
       const { objects, next } = await page.api.json("v1/objects", { after: page.params.after, limit: PAGE });
@@ -68,6 +68,9 @@ export function storage(page, role) {
     }),
   ];
 }
+
+// An object stays for some read graces after its deadline, so a past one is not late.
+const rewriteDue = ({ dead, now }) => (Date.parse(dead.deadline) > Date.parse(now) ? relative(dead.deadline, now) : "Reached");
 
 export function explain(page, role) {
   const { key, stream, pos } = page.params;
@@ -83,7 +86,7 @@ export function explain(page, role) {
         tile("Referenced rows", number(facts.live_rows), `Referenced by ${count(facts.streams, "stream")}`),
         tile("Chunks still needed", bytes(facts.live_bytes), "Can include deleted rows"),
         tile("Dead chunks", bytes(facts.dead_bytes), "Hold only deleted rows"),
-        tile("Rewrite deadline", facts.dead ? relative(facts.dead.deadline, facts.now) : "None", "For removing deleted rows")),
+        tile("Rewrite deadline", facts.dead ? rewriteDue(facts) : "None", "For removing deleted rows")),
       section("Why", answer.why),
       section("What happens next", answer.next),
       note(loadedAt()),

@@ -1,5 +1,6 @@
 import { command } from "./commands.js";
 import { cursorTable, lag, LagHistory } from "./cursors.js";
+import { streamDeletes } from "./deletes.js";
 import { badge, card, code, field, form, h, link, list as bullets, navigate, note, pager, patch, table, tile, tiles } from "./dom.js";
 import { bytes, contains, count, number, position, qualified, retention } from "./format.js";
 import { firstRow } from "./overview.js";
@@ -130,7 +131,7 @@ export function stream(page) {
   const { name } = page.params;
   if (!name) return streams(page);
   const lags = new LagHistory(), readers = h("div"), list = new RowList(page.params);
-  const top = [h("h1", { class: "name" }, name), page.poll(() => summary(page, lags, readers, list)),
+  const top = [h("h1", { class: "name" }, name), streamDeletes(page), page.poll(() => summary(page, lags, readers, list)),
     h("details", { class: "card fold", hidden: "" }, h("summary", {}, "Cursors and consumers"), readers)];
   if (name === "." || name === "..") return [top, note("Browsers cannot put this name in a URL path. Use ", command(`cat ${name}`), " instead.")];
   return [top, rowBrowser(page, list, { stream: name })];

@@ -1,6 +1,7 @@
 // Stored bytes and their cost, as in strandline du.
+import { removalText } from "./deletes.js";
 import { badge, card, h, link, note, patch, svg } from "./dom.js";
-import { bytes, count, dollars, number, qualified, relative, sum } from "./format.js";
+import { bytes, count, dollars, number, qualified, sum } from "./format.js";
 import { Listing } from "./listing.js";
 import { Treemap } from "./treemap.js";
 import { entryHref, streamsHref, usageCells } from "./usagemap.js";
@@ -16,13 +17,12 @@ const PARTS = [
 const cost = (size) => dollars(size.dollars_per_month);
 const figures = (size) => [number(size.streams), qualified(number(size.rows), size), bytes(size.bytes), cost(size)];
 
-function removal({ deleted, time }) {
-  const due = deleted.next_deadline && new Set([deleted.next_deadline, deleted.last_deadline].map((deadline) => relative(deadline, time)));
+function removal({ deleted }) {
   return [
-    due && `Due for removal ${[...due].join(", and the last of it ")}.`,
+    removalText(deleted),
     deleted.unscheduled_bytes && `${bytes(deleted.unscheduled_bytes)} has no deadline yet.`,
     deleted.unmeasured_objects && `No auditor has measured ${count(deleted.unmeasured_objects, "object")}.`,
-  ].filter(Boolean).join(" ");
+  ].filter(Boolean).map((text) => [text, " "]);
 }
 
 function bucketCard(bucket) {
