@@ -62,7 +62,7 @@ func TestConsoleInBrowser(t *testing.T) {
 	tab.Submit("token", keys.tokens["writer"])
 	tab.See("does not have the view or read scope")
 	tab.Submit("token", keys.tokens["viewer"])
-	tab.See("Healthy", "strandline append greetings", "Estimated request bill", "stored in one directory")
+	tab.See("Healthy", "strandline append greetings --server "+proxy.URL+"/logs --token-from FILE", "Estimated request bill", "stored in one directory")
 	tab.Until(`(() => { try { document.createElement("p").innerHTML = "x" } catch { return true } })()`)
 
 	write(markup+"\n", "append", name, "--ack", "shared")

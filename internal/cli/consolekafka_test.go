@@ -104,6 +104,10 @@ func TestConsoleBrowsesTopics(t *testing.T) {
 		file, _ := os.ReadFile(filepath.Join(downloads, "topics_orders_3.ndjson")) // it gets this name once it is complete
 		return strings.Contains(string(file), large)
 	})
+	front.respondWith("/rows", `{"error":{"status":410,"code":"trimmed","from":"1.500","detail":"rows before 1.500 were trimmed"}}`)
+	tab.Click("Download a range")
+	tab.Submit("last", "")
+	tab.See("The download failed: earlier records were deleted.")
 	front.intercept.Store(nil)
 
 	tab.Click("Settings")

@@ -18,7 +18,7 @@ const labelsFit = `[...document.querySelectorAll(".cell b")].every((b) => b.scro
 func TestConsoleWithManyStreams(t *testing.T) {
 	t.Parallel()
 	tab := browsertest.Start(t)
-	up := startUp(t, t.TempDir(), "--shards", "1")
+	up := startUp(t, t.TempDir(), "--shards", "1", "--segment-age", "1h")
 	front := newRoundRobin(t, up.url)
 	run := func(stdin string, args ...string) {
 		t.Helper()
@@ -31,11 +31,16 @@ func TestConsoleWithManyStreams(t *testing.T) {
 	downloads := tab.SaveDownloads()
 	open("stream?name=" + name)
 	tab.See("No rows of this stream were found")
-	run(numberedRows(1, 2), "append", name, "--ack", "shared")
+	run(numberedRows(1, 2), "append", name, "--ack", "local")
 	seeRows(tab, 1, 2)
 	tab.Until(`document.querySelector(".row time").checkVisibility() && innerWidth <= 800`) // the layout for phones
 	tab.Submit("last", "")
 	checkDownload(t, filepath.Join(downloads, "logs_eu_checkout_注文.ndjson"), numberedRows(1, 2))
+
+	tab.Click("Overview")
+	tab.See("1 shard, at least 1 stream,") // the catalog has none yet
+	open("stream?name=" + name)
+	seeRows(tab, 1, 2)
 
 	var rows strings.Builder
 	add := func(stream string) { fmt.Fprintf(&rows, "{\"s\":%q}\n", stream) }
@@ -54,7 +59,7 @@ func TestConsoleWithManyStreams(t *testing.T) {
 	checkTreemap(tab, open)
 	checkEstimatesAreMarked(tab, front)
 	checkSuggestedCommands(tab, front.url)
-	checkOverviewIsTruthful(t, tab, front, up.url)
+	checkStalePagesAreMarked(tab, front)
 }
 
 func checkStreamList(tab *browsertest.Tab, open func(string)) {
@@ -115,17 +120,11 @@ func checkSuggestedCommands(tab *browsertest.Tab, server string) {
 	}
 }
 
-func checkOverviewIsTruthful(t *testing.T, tab *browsertest.Tab, front *roundRobin, server string) {
+func checkStalePagesAreMarked(tab *browsertest.Tab, front *roundRobin) {
 	const green = `((heading) => getComputedStyle(heading).color !== getComputedStyle(document.querySelector(".muted")).color)(document.querySelector(".verdict h2"))`
 	tab.Click("Overview")
 	seeMatch(tab, `Healthy 1 shard, 368 streams.*Live bytes \S+ KiB <\$0.01 a month`)
 	tab.Until(green + ` && !document.body.innerText.includes("Last seen")`)
-
-	status := strings.TrimSpace(string(fetchOK(t, http.MethodGet, server+"/v1/status?objects=false", "", "")))
-	for streams, want := range map[int]string{0: "streams not counted yet", 2: "at least 2 streams"} {
-		front.respondWith("/v1/status", fmt.Sprintf(`%s,"streams":%d,"streams_incomplete":true}`, strings.TrimSuffix(status, "}"), streams))
-		tab.See(want)
-	}
 
 	// The verdict is out of date both if the status fails and if the server is gone.
 	fail := func(code int) {

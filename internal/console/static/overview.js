@@ -35,10 +35,11 @@ export function firstRow(status) {
 
 const deadWriters = (status) => (status.volumes ?? []).filter((v) => v.writer_dead);
 
+// The catalog counts a stream once it has an uploaded row. Any other row belongs to some stream.
 function streamCount(status) {
-  const known = status.streams - status.deleted_streams;
-  if (!status.streams_incomplete) return count(known, "stream");
-  return known ? `at least ${count(known, "stream")}` : "streams not counted yet";
+  const counted = status.streams - status.deleted_streams;
+  if (status.chains.some((chain) => chain.last > chain.uploaded)) return `at least ${count(Math.max(counted, 1), "stream")}`;
+  return count(counted, "stream") + (status.current.every((chain) => chain.local) ? "" : " with uploaded rows");
 }
 
 function health(status, servers) {
