@@ -1,4 +1,5 @@
 import { activity } from "./activity.js";
+import { command } from "./commands.js";
 import { removalText } from "./deletes.js";
 import { badge, card, code, h, link, list, note, pager, table } from "./dom.js";
 import { bytes, count, number, relative } from "./format.js";
@@ -108,7 +109,7 @@ function slowConsumers(status) {
 function deadRows({ dead, dead_removal: removal, markers, receipts }) {
   const purging = markers.purge?.standing > 0 || receipts?.pending > 0;
   return [`${bytes(dead.bytes)} of deleted data remains in ${count(dead.objects, "object")}. `, removalText(removal ?? {}),
-    removal?.waiting_objects > 0 && !purging && [" For a stream that is already deleted, ", code("strandline rm --purge"), " skips the wait."]];
+    removal?.waiting_objects > 0 && !purging && [" For a stream that is already deleted, ", command("rm STREAM --purge"), " skips the wait."]];
 }
 
 function blockers(status) {
@@ -117,7 +118,7 @@ function blockers(status) {
   const checks = status.markers["reap-check"]?.standing;
   const reasons = [
     status.standby?.missing && "PostgreSQL is waiting for a synchronous standby.",
-    !status.auditors && !status.standby?.missing && ["No auditor is running. Run ", code("strandline auditor"), "."],
+    !status.auditors && !status.standby?.missing && ["No auditor is running. Run ", command("auditor"), "."],
     status.deletion_paused && `Deletion is paused at ${status.server?.address}: ${status.deletion_paused}.`,
     status.rewriting_held && `Compaction is paused: ${status.rewriting_held}.`,
     ...Object.entries(status.markers).map(([duty, m]) => m.last_error && `The ${duty} job is ${m.last_error.startsWith("deferred: ") ? "waiting for other work" : "failing"}; see the backlog.`),

@@ -1,4 +1,5 @@
 // The receipts of erasures and purges.
+import { command } from "./commands.js";
 import { below, date, deadline } from "./deletes.js";
 import { badge, card, code, field, form, h, list, navigate, note, pager, table } from "./dom.js";
 import { number, sentence } from "./format.js";
@@ -30,7 +31,7 @@ export function receipts(page) {
     const { receipts: all, next } = id
       ? { receipts: [await page.api.json(`v1/receipts/${encodeURIComponent(id)}`)] }
       : await page.api.json("v1/receipts", { after, reference, state, limit: 50 });
-    const empty = reference || state ? "No receipt matches." : ["No receipts. ", code("strandline erase"), " and ", code("--purge"), " create them."];
+    const empty = reference || state ? "No receipt matches." : ["No receipts. ", command("erase"), " and ", code("--purge"), " create them."];
     return [
       card(null, table(["Reference", "Kind", "Requested", ">Rows", "Deadline", "State"], all.map(row), empty), pager("receipts", page.params, "after", next)),
       all.length > 0 && card("What a receipt does not cover", list(all[0].not_covered)),
