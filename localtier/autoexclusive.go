@@ -42,6 +42,10 @@ func (a *assigner) heldError(s *assign.Shard) error {
 		Chain: s.Row.Chain, Dir: filepath.Join(a.w.opts.Dir, s.Row.Chain.String()), Doing: "acquire the chain", Kind: ErrHeld,
 		Err: fmt.Errorf("writer %s (%s)", s.Row.Owner, owner), Next: "an embedded writer needs every shard, so stop that writer first",
 	}
+	if s.Row.Address != "" {
+		refusal.Next = "an embedded writer cannot write alongside servers: connect to them with the package github.com/strandline/strandline/client, " +
+			"or set Options.ReadOnly to read; to replace the servers, stop all of them first"
+	}
 	if !s.Published() {
 		refusal.Next += fmt.Sprintf("; if it has crashed, its disk may hold unpublished rows: use that directory, or wait until its lease ends at %s",
 			s.Row.LeaseEnd.Format(time.RFC3339))

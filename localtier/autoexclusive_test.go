@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -15,7 +16,7 @@ import (
 func exclusive(o *Options) { o.Exclusive, o.Address = true, "" }
 
 // refuseExclusive expects that an exclusive writer on a new disk fails to open.
-func (f *fleet) refuseExclusive(want error, config Config) {
+func (f *fleet) refuseExclusive(want error, config Config) (message string) {
 	f.Helper()
 	_, err := Open(f.Context(), Options{
 		Auto: true, Exclusive: true, Dir: filepath.Join(f.TempDir(), "writer"), Topology: f.top, Catalog: f.cat, Config: config,
@@ -24,6 +25,7 @@ func (f *fleet) refuseExclusive(want error, config Config) {
 	if !errors.Is(err, want) {
 		f.Fatalf("Open returned %v, want %v", err, want)
 	}
+	return err.Error()
 }
 
 func TestExclusiveWriterReplacesACrashedOne(t *testing.T) {
@@ -78,7 +80,10 @@ func TestExclusiveWriterLeavesARunningOwnerAlone(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withFleet(t, 4, func(f *fleet) {
 				a := f.start("a", kind)
-				f.refuseExclusive(ErrHeld, Config{MinFreeDisk: -1})
+				message := f.refuseExclusive(ErrHeld, Config{MinFreeDisk: -1})
+				if isServer := name != "exclusive"; strings.Contains(message, "strandline/client") != isServer {
+					f.Errorf("the refusal must name the client package exactly if the owner is a server: %s", message)
+				}
 				f.after(time.Minute, "[4]", a)
 				if term := a.Term(0); term != 1 {
 					f.Errorf("shard 0 is in term %d", term)
