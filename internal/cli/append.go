@@ -83,7 +83,7 @@ func (a *rowCommands) appendCommand() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	o.register(f, "http://127.0.0.1:8420", "comma-separated writer URLs")
+	o.register(f, "http://"+defaultHTTP, writersHelp)
 	f.Var(&o.files, "file", "read and decode this file; - decodes standard input; repeat it to append several files in order")
 	f.StringVar(&o.format, "format", "lines", "lines, json (one row per value or array element), envelope (the output of cat --ndjson) or raw (the whole input is one row)")
 	f.StringVar(&o.timeField, "time-field", "", "take each row's time from this JSON field: RFC 3339 or a common variant, or Unix seconds to nanoseconds")
@@ -119,16 +119,16 @@ func (a *rowCommands) append(ctx context.Context, o *appendFlags, args []string)
 	}
 	defer a.limitMemory(bulkHeap)()
 	lost := &lostRows{warnings: a.err, streams: map[string]segment.Token{}}
-	c, err := a.appendClient(o, lost)
-	if err != nil {
-		return err
-	}
-	options := bulk.Options{Client: c, Ack: ack, IfLast: o.ifLast}
+	options := bulk.Options{Ack: ack, IfLast: o.ifLast}
+	var err error
 	if options.Decoder, err = o.decoder(args); err != nil {
 		return err
 	}
 	paths, err := a.inputPaths(o.files)
 	if err != nil {
+		return err
+	}
+	if options.Client, err = a.appendClient(ctx, o, lost); err != nil {
 		return err
 	}
 	if o.once {
@@ -165,9 +165,16 @@ func withAcknowledged(err error, rows int64) error {
 }
 
 // appendClient returns a client that retries for --retry-for.
-func (a *rowCommands) appendClient(o *appendFlags, lost *lostRows) (*client.Client, error) {
+func (a *rowCommands) appendClient(ctx context.Context, o *appendFlags, lost *lostRows) (*client.Client, error) {
 	if o.retryFor < 0 {
 		return nil, usage("--retry-for %v: give a duration like 10m, or 0 to fail at once", o.retryFor)
+	}
+	var startup time.Duration
+	if o.waitForWriter {
+		startup = o.retryFor
+	}
+	if err := a.findWriters(ctx, &o.clientFlags, startup); err != nil {
+		return nil, err
 	}
 	cfg, err := a.clientConfig(&o.caller)
 	if err != nil {

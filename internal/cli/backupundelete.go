@@ -54,18 +54,21 @@ func (a *recoverCommands) backupUndeleteCommand() *cobra.Command {
 	fs.StringVar(&f.bootstrap, "bootstrap-server", "", "with --topic, the deployment's Kafka address as HOST:PORT")
 	fs.StringVar(&f.properties, "command-config", "", "with --topic, a Kafka client properties file with bootstrap.servers and any TLS or SASL settings")
 	f.snapshot.register(fs)
-	f.client.register(fs, "http://127.0.0.1:8420", "comma-separated writer URLs")
+	f.client.register(fs, "http://"+defaultHTTP, writersHelp)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error { return a.runUndelete(cmd, args[0], &f) }
 	return cmd
 }
 
 type undeleteFunc func(context.Context, undelete.Options) (*undelete.Result, error)
 
-// undeleter checks the flags, and makes no request.
+// undeleter checks the flags, and finds the writers.
 func (a *recoverCommands) undeleter(cmd *cobra.Command, f *undeleteFlags) (undeleteFunc, error) {
 	name := cmp.Or(f.topic, f.stream, f.prefix)
 	if name == "" || name != f.topic+f.stream+f.prefix {
 		return nil, usage("set one of --topic NAME, --stream NAME and --prefix PREFIX")
+	}
+	if err := a.findWriters(cmd.Context(), &f.client, 0); err != nil {
+		return nil, err
 	}
 	target, err := a.newClient(f.client.server, &f.client.caller)
 	if err != nil {

@@ -27,12 +27,43 @@ var (
 	catalogFirstCommands = []string{"status", "events", "explain", "export"}
 )
 
+// writingCommands need a writer, and have no flags for a catalog.
+var writingCommands = []string{"append", "backup undelete"}
+
 // serverDialTime limits the check of whether the configured server is running.
 const serverDialTime = 2 * time.Second
 
-// chooseServer sets --server to append's if a reading command finds no deployment. For a command
-// without that flag, it notes a server that is set instead of a deployment.
+// chooseServer decides where every command goes if --server is not set:
+//
+//   - A writing command goes to the writers of the catalog that status would read; see findWriters.
+//   - Without such a catalog it goes to the server on this machine, as ready always does.
+//   - A reading command that finds no deployment goes where append would.
+//
+// For a command without that flag, it notes a server that is set instead of a deployment.
 func (a *app) chooseServer(cmd *cobra.Command) error {
+	writes := slices.Contains(writingCommands, pathOf(cmd))
+	if !writes && pathOf(cmd) != "ready" {
+		return a.chooseServerOrCatalog(cmd)
+	}
+	if writes && !a.hasServer(pathOf(cmd)) {
+		a.writersIn = a.configuredCatalog()
+	}
+	return cmd.Flag("server").Value.Set(a.serverOf(pathOf(cmd)))
+}
+
+func (a *app) hasServer(command string) bool {
+	return a.set.Source(command, "server").Kind != settings.FromDefault
+}
+
+// serverOf returns the server that is set for a command, or else the one on this machine.
+func (a *app) serverOf(command string) string {
+	if a.hasServer(command) {
+		return a.setting(command, "server")
+	}
+	return a.localServer()
+}
+
+func (a *app) chooseServerOrCatalog(cmd *cobra.Command) error {
 	catalogFirst := slices.Contains(catalogFirstCommands, pathOf(cmd))
 	if slices.ContainsFunc([]string{"dir", "store", "catalog"}, func(flag string) bool {
 		return a.set.Source(pathOf(cmd), flag).Kind != settings.FromDefault
@@ -45,12 +76,8 @@ func (a *app) chooseServer(cmd *cobra.Command) error {
 	if _, err := os.Stat(node.DefaultDir()); !errors.Is(err, fs.ErrNotExist) {
 		return a.refuseIgnoredServer(cmd)
 	}
-	appendCmd, _, err := cmd.Root().Find([]string{"append"})
-	if err != nil {
-		return err
-	}
-	switch server, configured := cmd.Flag("server"), appendCmd.Flag("server").Value.String(); {
-	case server == nil && a.set.Source("append", "server").Kind != settings.FromDefault:
+	switch server, configured := cmd.Flag("server"), a.serverOf("append"); {
+	case server == nil && a.hasServer("append"):
 		a.unusableServer = configured
 	case (catalogFirst || slices.Contains(readingCommands, pathOf(cmd))) && server.Value.String() == "":
 		a.defaultServer = true

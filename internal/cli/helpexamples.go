@@ -197,7 +197,7 @@ func examples() map[string][]string {
 			"strandline config writer --check -- --shards 0-3",
 		},
 		"token":      {"strandline token new ingest --scopes append"},
-		"token new":  {"strandline token new app --scopes append,read"},
+		"token new":  {"strandline token new app --scopes append,read --add-to tokens --out app.token"},
 		"token hash": {"strandline token hash app --scopes read < token.txt"},
 		"fsck": {
 			"strandline fsck",

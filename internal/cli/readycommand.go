@@ -30,7 +30,7 @@ func (a *diagnoseCommands) readyCommand() *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.ready(cmd.Context(), r) },
 	}
-	r.register(cmd.Flags(), "http://"+defaultHTTP, "server URL")
+	r.register(cmd.Flags(), "http://"+defaultHTTP, "server URL; the HTTP address and TLS of the settings replace the default")
 	cmd.Flags().DurationVar(&r.timeout, "timeout", 5*time.Second, "time to wait for a response")
 	return cmd
 }

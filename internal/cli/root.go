@@ -35,8 +35,9 @@ type app struct {
 	// settingsFault is what is wrong with environment and file; only config goes on with it.
 	settingsFault error
 
-	defaultServer    bool   // see chooseServer
-	unusableServer   string // see chooseServer
+	defaultServer    bool         // see chooseServer
+	unusableServer   string       // see chooseServer
+	writersIn        *node.Config // see chooseServer
 	warnedOverQuota  atomic.Bool
 	warnedIncomplete atomic.Bool
 	warnedNoSeverity atomic.Bool

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/base/textfile"
 	"github.com/strandline/strandline/internal/base/timetext"
 	"github.com/strandline/strandline/internal/server/access"
@@ -114,26 +115,36 @@ func (f *tokenFlags) prefixes(flag string, list []string) (access.Prefixes, erro
 
 func (a *configureCommands) tokenNewCommand() *cobra.Command {
 	var f tokenFlags
+	var files tokenFiles
 	cmd := &cobra.Command{
 		Use:   "new NAME --scopes append,read",
 		Short: "Generate a token and its token file entry",
-		Long: "The first line is the token: save it in the client's --token-from file. Add the second line to each server's " +
-			"--token-file. The token is not stored and cannot be shown again.\n\n" +
-			"With limits, an expiry or the view scope, the second line starts with #!v2, #!v3 or #!v4. Keep that mark: it makes older servers ignore the token.",
+		Long: "--out saves the token in a new file that only you can read, for the client's --token-from. --add-to adds its entry to the servers' " +
+			"--token-file, which it replaces atomically. Copy that file to each server.\n\n" +
+			"What has no file is printed: first the token, which cannot be shown again, and then the entry.\n\n" +
+			"With limits, an expiry or the view scope, the entry starts with #!v2, #!v3 or #!v4. Keep that mark: it makes older servers ignore the token.",
 		Example: "  strandline token new dashboard --scopes view\n" +
 			"  strandline token new billing --scopes append,read --streams billing/ --cursors billing- --expires 90d\n" +
 			"  strandline token new backfill --scopes append,read --append-rate 2MiB --max-reads 16",
 		Args: cobra.ExactArgs(1),
-		RunE: func(_ *cobra.Command, args []string) error {
-			return a.sayToken(args[0], &f, access.NewToken(), true)
+		RunE: func(cmd *cobra.Command, args []string) error {
+			token := access.NewToken()
+			entry, err := f.entry(args[0], token)
+			if err != nil {
+				return usage("%w", err)
+			}
+			return a.issueToken(cmd, files, entry, token)
 		},
 	}
 	f.register(cmd.Flags())
+	cmd.Flags().StringVar(&files.addTo, "add-to", "", addToHelp+" (default with --out: the token-file of the settings)")
+	cmd.Flags().StringVar(&files.out, "out", "", "save the token in this `file`, which must not exist")
 	return cmd
 }
 
 func (a *configureCommands) tokenHashCommand() *cobra.Command {
 	var f tokenFlags
+	var files tokenFiles
 	cmd := &cobra.Command{
 		Use:   "hash NAME --scopes append,read",
 		Short: "Print the token file entry for a token on standard input",
@@ -145,10 +156,15 @@ func (a *configureCommands) tokenHashCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.sayToken(args[0], &f, token, false)
+			entry, err := f.entry(args[0], token)
+			if err != nil {
+				return usage("%w", err)
+			}
+			return a.issueToken(cmd, files, entry, "")
 		},
 	}
 	f.register(cmd.Flags())
+	cmd.Flags().StringVar(&files.addTo, "add-to", "", addToHelp)
 	return cmd
 }
 
@@ -172,26 +188,33 @@ func (a *configureCommands) typedToken(context.Context) (string, error) {
 	return line, nil
 }
 
-// sayToken prints an entry, and the token itself if it is new.
-func (a *configureCommands) sayToken(name string, f *tokenFlags, token string, isNew bool) error {
-	entry, err := f.entry(name, token)
-	if err != nil {
-		return usage("%w", err)
+// issueToken stores or prints an entry, and its token unless that is empty.
+func (a *configureCommands) issueToken(cmd *cobra.Command, files tokenFiles, entry access.Entry, token string) error {
+	if err := a.completeTokenFiles(cmd, &files); err != nil {
+		return err
 	}
-	if !a.json {
-		if isNew {
-			fmt.Fprintln(a.out, token)
-		}
+	if err := files.store(cmd.Context(), entry, token); err != nil {
+		return err
+	}
+	if files.out != "" {
+		token = ""
+		fmt.Fprintf(a.err, "Saved the token %s in %s.\n", entry.Name, printable.Name(files.out))
+	}
+	if files.addTo != "" {
+		fmt.Fprintf(a.err, "Added the entry of %s to %s. Every server needs that file.\n", entry.Name, printable.Name(files.addTo))
+	}
+	if a.json {
+		return json.NewEncoder(a.jsonOut()).Encode(struct {
+			Token string `json:"token,omitempty"`
+			Line  string `json:"line"`
+			access.Quota
+		}{token, entry.Line(), entry.Quota})
+	}
+	if token != "" {
+		fmt.Fprintln(a.out, token)
+	}
+	if files.addTo == "" {
 		fmt.Fprintln(a.out, entry.Line())
-		return nil
 	}
-	out := struct {
-		Token string `json:"token,omitempty"`
-		Line  string `json:"line"`
-		access.Quota
-	}{Line: entry.Line(), Quota: entry.Quota}
-	if isNew {
-		out.Token = token
-	}
-	return json.NewEncoder(a.jsonOut()).Encode(out)
+	return nil
 }
