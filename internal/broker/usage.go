@@ -31,8 +31,20 @@ func (s *Session) Usage(ctx context.Context, q health.UsageQuery) (*health.Usage
 		return nil, err
 	}
 	u.Limited = r.Limited()
-	if q.Prefix == "" && !u.Limited {
-		u.Bucket, err = health.ReadBucketUsage(ctx, s.catalog, u.Total.Stored)
+	if q.Prefix != "" || u.Limited {
+		return u, nil
 	}
+	if u.Bucket, err = health.ReadBucketUsage(ctx, s.catalog, u.Total.Stored); err != nil {
+		return nil, err
+	}
+	u.Requests, err = s.Requests(ctx)
 	return u, err
+}
+
+// Requests estimates the cost of the deployment's bucket requests. It reads only the catalog.
+func (s *Session) Requests(ctx context.Context) (*health.Requests, error) {
+	if err := s.Authorize(access.View); err != nil {
+		return nil, err
+	}
+	return health.ReadRequests(ctx, s.catalog, s.opts.Process.Requests)
 }

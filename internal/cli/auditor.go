@@ -153,6 +153,8 @@ func (a *serverCommands) auditUntil(ctx context.Context, r *auditorRun, log *slo
 	}
 	defer runtime.KeepAlive(a.paceCollector())
 	defer r.listen.beginAuditor(ctx, t, aud.ID)()
+	t.measureRequests(health.AuditorRequests, func() string { return aud.ID }, aud)
+	defer runReporter(ctx, t.reportRequests)()
 	run := auditing(aud)
 	if r.listen.http != "" {
 		run = (&auditService{serverCommands: a, flags: &r.listen, tier: t, aud: aud, log: log}).run

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/objcache"
 	"github.com/strandline/strandline/internal/recovery/bucketindex"
+	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/internal/server/telemetry"
 	"github.com/strandline/strandline/objstore"
 )
@@ -73,7 +74,8 @@ type tier struct {
 	pool  func() catalog.Pool // of the catalog's connections; nil: it has none
 	newer func() error        // the catalog's schema is none of this build's any more; nil: nobody looks
 
-	mirror mirrortable.Store // for metrics; nil unless watch is set
+	mirror   mirrortable.Store    // for metrics; nil unless watch is set
+	requests *health.RequestMeter // nil unless the process is a server
 }
 
 func (b *backendFlags) config() (node.Config, error) {

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/objcache/instance"
 	"github.com/strandline/strandline/internal/server"
+	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -121,7 +122,8 @@ func (a *serverCommands) cache(ctx context.Context, f *cacheFlags) (err error) {
 	t.watch.Watch(src)
 	t.watch.SetAddress(withHostName(listener.Addr().String()))
 	surviveHangups()
-	routes := open.withProfiles(withMetrics(c.Handler(), t.watch.Metrics(), f.config.Guard))
+	t.measureRequests(health.CacheRequests, func() string { return withHostName(listener.Addr().String()) }, nil)
+	routes := open.withProfiles(withFigures(c.Handler(), t, f.config.Guard))
 	err = serveCache(ctx, open.newHTTPServer(console.Handler(routes), log), listener)
 	log.Info("stopped", "stats", c.Stats())
 	return err
@@ -173,13 +175,15 @@ func openBuckets(ctx context.Context, t *tier, specs []node.ClassSpec) (map[stri
 	return buckets, nil
 }
 
-// withMetrics puts the scrape beside an instance's routes.
-func withMetrics(routes, metrics http.Handler, guard func(string, http.Handler) http.Handler) http.Handler {
+// withFigures adds the metrics and the request rates to an instance's routes.
+func withFigures(routes http.Handler, t *tier, guard func(string, http.Handler) http.Handler) http.Handler {
+	metrics, requests := t.watch.Metrics(), http.Handler(http.HandlerFunc(t.serveRequests))
 	if guard != nil {
-		metrics = guard(httpapi.ScopeRead, metrics)
+		metrics, requests = guard(httpapi.ScopeRead, metrics), guard(httpapi.ScopeRead, requests)
 	}
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", metrics)
+	mux.Handle("GET /v1/requests", requests)
 	mux.Handle("/", routes)
 	return mux
 }

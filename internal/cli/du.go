@@ -14,10 +14,10 @@ import (
 func (a *diagnoseCommands) duCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "du [PREFIX]",
-		Short: "Show stored bytes and their monthly cost by prefix and topic",
+		Short: "Show stored bytes and the monthly cost of storage and requests",
 		Long: "Sums the uploaded rows of the streams that start with PREFIX, after compression, and lists the largest entries first. " +
 			"A / separates the levels of a name. A ~ marks a row count that is estimated after a trim, or includes records that compaction removed.\n\n" +
-			"Without PREFIX, it also shows the rest of the bucket: deleted data that awaits removal, second copies and metadata. " +
+			"Without PREFIX, it also shows the rest of the bucket: deleted data that awaits removal, second copies and metadata. It then estimates the cost of the writers' and auditors' requests. " +
 			"A limited token sees only the live data of its own streams. All sizes come from the catalog.",
 		Args: cobra.MaximumNArgs(1),
 	}
@@ -64,17 +64,26 @@ func (a *diagnoseCommands) printStorageUsage(u *health.Usage) error {
 	if u.Total.Estimated {
 		fmt.Fprintln(a.out, "A ~ marks a row count that is estimated after a trim, or includes records that compaction removed.")
 	}
+	fmt.Fprintln(a.out, "Acknowledged rows are not counted until they are uploaded, by default within 10 seconds; see strandline status.")
 	switch {
 	case u.Limited:
 		fmt.Fprintln(a.out, "The token is limited, so this covers only the live data of its streams.")
 	case u.Bucket == nil:
-		fmt.Fprintln(a.out, "Run du without a prefix to include deleted data, second copies and metadata.")
+		fmt.Fprintln(a.out, "Run du without a prefix to include deleted data, second copies, metadata and requests.")
 	default:
+		fmt.Fprintln(a.out)
 		if err := a.printBucketUsage(u.Bucket); err != nil {
 			return err
 		}
 	}
-	_, err := fmt.Fprintf(a.out, "Costs cover the storage of uploaded data at $%g per GiB-month (S3 Standard), without requests.\n", u.Price)
+	omitted := "requests"
+	if u.Requests != nil && u.Bucket != nil { // a server of an older release sends no requests
+		omitted = "data transfer"
+		if err := a.printRequests(u.Requests, u.Bucket.Total); err != nil {
+			return err
+		}
+	}
+	_, err := fmt.Fprintf(a.out, "Costs use the prices of S3 Standard ($%g per GiB-month), without %s.\n", u.Price, omitted)
 	return err
 }
 

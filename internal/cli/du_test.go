@@ -207,7 +207,7 @@ func TestDuThroughAServer(t *testing.T) {
 
 	limited := duReport(t, as("team")...)
 	wantUsageEntries(t, limited, "prefix org/ 7")
-	if limited.Bucket != nil || limited.Total.Rows != 7 || !limited.Limited {
+	if limited.Bucket != nil || limited.Requests != nil || limited.Total.Rows != 7 || !limited.Limited {
 		t.Errorf("a limited token got %+v", limited)
 	}
 	wantUsageEntries(t, duReport(t, as("team", "--depth", "2")...), "stream org/c 5", "prefix org/a/ 2")
@@ -236,7 +236,7 @@ func TestConsoleStorageInBrowser(t *testing.T) {
 
 	// A reader shows the deletes of both auditors, which have exited.
 	tab.Open(start(t, "reader", "--dir", h.dir).url + "/#storage")
-	tab.See("In the bucket", "Second copies", "after the read grace", "with no live rows")
+	tab.See("In the bucket", "Second copies", "Estimated request bill", "other readers", "after the read grace", "with no live rows")
 	tab.Until(`new Set([...document.querySelectorAll("td[data-label=Auditor]")].map((td) => td.innerText)).size === 2`)
 	tab.Until(`(() => {
 		const [large, small] = [...document.querySelectorAll(".cell")].map((cell) => cell.offsetWidth * cell.offsetHeight);

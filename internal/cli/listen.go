@@ -197,6 +197,7 @@ func (s *surroundings) newBroker(t *tier, role broker.Role, o broker.Options) (*
 		o.Tokens = s.access.tokens
 	}
 	o.Process.Address = func() string { return s.address }
+	o.Process.Requests = t.requests
 	o.Reads = memlimit.Current().Reader()
 	return broker.New(t.Node, role, o)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/server"
+	"github.com/strandline/strandline/internal/server/health"
 )
 
 // readerFlags are the knobs of `reader`.
@@ -131,6 +132,7 @@ func (s *readService) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	s.tier.measureRequests(health.ReaderRequests, func() string { return s.around.address }, nil)
 	s.broker, err = s.around.newBroker(s.tier, broker.RoleReader, broker.Options{
 		Remote: &httpapi.Remote{Transport: relayTransport(*own, &s.flags.listen), Deployment: s.tier.Deployment},
 		Logger: s.log, FollowPoll: s.flags.poll, Stopping: s.stopping.Drains, ReadyCheck: func(context.Context) error { return s.pulse.ready() },

@@ -102,6 +102,7 @@ func (s *service) run(ctx context.Context, top catalog.Topology, parts ...func(c
 		return errors.Join(err, s.writer.Close(ctx))
 	}
 	parts = append(parts, others...)
+	parts = append(parts, s.tier.reportRequests)
 	for _, task := range tasks {
 		parts = append(parts, task.Run)
 	}
@@ -125,6 +126,7 @@ func (s *service) equip(address string) (in *logs, err error) {
 	if s.remote, err = s.newRemote(); err != nil {
 		return nil, err
 	}
+	s.tier.measureRequests(health.WriterRequests, func() string { return s.advertised(address) }, s.audited)
 	o := broker.Options{Logger: s.log, Remote: s.remote, Stopping: s.stopping.Drains}
 	o.Process, o.Writers = s.process(), writerProbe{s.remote.Transport}
 	o.Process.Entry = func() health.KafkaEntry { return s.entryStatus(address) }

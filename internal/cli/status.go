@@ -26,6 +26,7 @@ func (a *diagnoseCommands) statusCommand() *cobra.Command {
 		Long: "Prints a verdict, the settings that weaken the durability promise and any gaps in Kafka offsets. Then it prints the Kafka addresses and topics, retention, writers, whether the volumes of departed writers are safe to delete, shards, consumers and recent alarms. Reads the catalog and queries each running " +
 			"writer; it also works with no server running. With --server, or with no deployment in the current directory, a writer does " +
 			"that for you. It does not verify stored data: use fsck for that.\n\n" +
+			"The verdict counts new streams at once in a small deployment, and otherwise says that it lacks them. --json and --verbose count a stream once it has an uploaded row.\n\n" +
 			"Responds within 15 s, apart from counting the objects of a large bucket. If the database or the bucket is too slow for that, it names the cause, marks the status as incomplete and exits with 5.\n\n" +
 			"Exits 0 whenever the whole status could be read, whatever the verdict. For a health check, use ready.",
 		Args: cobra.NoArgs,
@@ -41,6 +42,7 @@ func (a *diagnoseCommands) statusCommand() *cobra.Command {
 			if a.json {
 				err = a.printJSON(report)
 			} else {
+				a.countNewStreams(cmd.Context(), tg, report)
 				err = a.printStatus(report, verbose)
 			}
 			if err != nil || report.Incomplete == nil {

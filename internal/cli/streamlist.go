@@ -39,10 +39,15 @@ func lineOfListed(s *client.Stream) streamLine {
 	}
 }
 
+func (s *streamLine) hasRowsToUpload() bool {
+	return segment.Pos(s.Last).Less(segment.Pos(s.Unpublished))
+}
+
 // detailCells are the columns that --long adds.
-func detailCells(d *client.StreamDetails) []string {
+func detailCells(s *streamLine) []string {
+	d := s.StreamDetails
 	about, written, age := "", "-", "-"
-	if d.Partial {
+	if d.Partial || s.hasRowsToUpload() {
 		about = ">"
 	} else if d.Estimated {
 		about = "~"
@@ -62,14 +67,15 @@ const pageOfStreams = 1000
 // streamList prints a table or a JSON array page by page. The array is closed only by finish,
 // so a listing that failed halfway is not valid JSON.
 type streamList struct {
-	out     io.Writer
-	stderr  io.Writer
-	json    bool
-	long    bool
-	live    bool
-	page    []streamLine
-	started bool
-	widths  [8]int // of all columns but the last; they only grow, so that pages line up
+	out       io.Writer
+	stderr    io.Writer
+	json      bool
+	long      bool
+	live      bool
+	page      []streamLine
+	started   bool
+	lacksRows bool   // a printed size omits rows that are not uploaded
+	widths    [8]int // of all columns but the last; they only grow, so that pages line up
 }
 
 func (l *streamList) add(s streamLine) error {
@@ -96,8 +102,14 @@ func (l *streamList) finish() error {
 			fmt.Fprintln(l.stderr, "strandline: use --all to include deleted and emptied streams")
 		}
 	}
-	if err := l.flush(); err != nil || !l.json {
+	if err := l.flush(); err != nil {
 		return err
+	}
+	if l.lacksRows {
+		fmt.Fprintln(l.stderr, "strandline: a > marks a lower bound: ROWS and BYTES do not count rows until they are uploaded")
+	}
+	if !l.json {
+		return nil
 	}
 	end := "[]\n"
 	if l.started {
@@ -142,7 +154,8 @@ func (l *streamList) printRows() error {
 		}
 		row := []string{printable.Name(s.Name), nextText(client.Position(s.LiveFrom)), last.String(), state}
 		if l.long {
-			row = slices.Insert(row, 1, detailCells(s.StreamDetails)...)
+			row = slices.Insert(row, 1, detailCells(&s)...)
+			l.lacksRows = l.lacksRows || s.hasRowsToUpload()
 		}
 		rows = append(rows, row)
 	}

@@ -51,7 +51,7 @@ func (a *rowCommands) streamsCommand() *cobra.Command {
 		Short: "List streams with their first and last positions",
 		Long: whereRowsComeFrom + "\n\n" + withoutCatalogHelp + "\n\n" +
 			"The table omits deleted and emptied streams unless --all is given. --json includes them unless --live is given.\n\n" +
-			"With --long, sizes are after compression. A ~ marks an estimate after a trim, and a > marks a lower bound. " +
+			"With --long, sizes are after compression. A ~ marks an estimate after a trim, and a > marks a lower bound, for example because the newest rows are not uploaded yet. " +
 			"The last write is an arrival time, not a row timestamp.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

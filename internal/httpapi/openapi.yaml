@@ -1377,14 +1377,28 @@ paths:
       x-kind: filtered
       summary: Sum rows, stored bytes and their monthly cost by prefix and topic
       description: >-
-        Returns `{prefix, entries, other?, total, limited?, bucket?, dollars_per_gib_month}`, with the largest entry first.
+        Returns `{prefix, entries, other?, total, limited?, bucket?, requests?, dollars_per_gib_month}`, with the largest entry first.
         An entry is `{name, kind, topic?, streams, rows, estimated?, bytes, dollars_per_month}`.
         `bucket` has `live`, `deleted`, `second_copies`, `metadata` and `total`, and is omitted with a prefix or a limited token.
+        So is `requests`, which is the response of `/v1/requests`. Rows that are not uploaded yet are not counted.
         Scans the catalog's refs and makes no bucket request.
       parameters:
         - {name: prefix, in: query, schema: {type: string}}
         - {name: depth, in: query, description: The levels of a name after the prefix that identify its entry., schema: {type: integer, minimum: 0, default: 1}}
         - {name: limit, in: query, description: Further entries are summed in other., schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
+      responses:
+        "200": {$ref: "#/components/responses/document"}
+        default: {$ref: "#/components/responses/problem"}
+  /v1/requests:
+    get:
+      operationId: requests
+      x-scope: view
+      x-kind: global
+      summary: Estimate the monthly cost of bucket requests
+      description: >-
+        Returns `{processes, per_second, dollars_per_month, missing}` for the writers, the auditors and the responding process.
+        A process is `{role, name, auditors?, measured_seconds, per_second, dollars_per_month}`, and `per_second` is `{put, list, get, delete}`.
+        `missing` describes the processes that are not counted. Makes no bucket request.
       responses:
         "200": {$ref: "#/components/responses/document"}
         default: {$ref: "#/components/responses/problem"}

@@ -90,7 +90,7 @@ func TestWithoutAReader(t *testing.T) {
 		Explain: func(context.Context, broker.Question) (*check.Explanation, error) { return &check.Explanation{}, nil }, Metrics: http.NotFoundHandler(),
 	})
 	served := map[string]bool{"/v1/status": true, "/v1/explain": true, "/v1/limited": true, "/healthz": true, "/readyz": true, "/metrics": true, "/v1/openapi.json": true, "/v1/openapi.yaml": true}
-	for _, inventory := range []string{"/v1/events", "/v1/deletes", "/v1/storage", "/v1/usage", "/v1/activity", "/v1/objects", "/v1/receipts", "/v1/receipts/{id}"} {
+	for _, inventory := range []string{"/v1/events", "/v1/deletes", "/v1/storage", "/v1/usage", "/v1/requests", "/v1/activity", "/v1/objects", "/v1/receipts", "/v1/receipts/{id}"} {
 		served[inventory] = true
 	}
 	tried := 0

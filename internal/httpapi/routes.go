@@ -148,6 +148,7 @@ func (s *server) table() []route {
 		filtered(unary("GET", "/v1/deletes", ScopeRead, replying(s, s.listDeletes), "stream", "prefix", "before", "limit")),
 		global(inventoryRoute(s, "/v1/storage", s.storage)),
 		filtered(unary("GET", "/v1/usage", ScopeRead, replying(s, s.usage), "prefix", "depth", "limit")),
+		global(unary("GET", "/v1/requests", ScopeRead, replying(s, s.requests))),
 		global(inventoryRoute(s, "/v1/activity", s.activity)),
 		global(inventoryRoute(s, "/v1/objects", s.objects, "after", "limit")),
 		named(route{Route: Route{"POST", logsPattern, ScopeAppend}, serve: s.appends(s.refuseLogsAck(s.logs)), off: s.Logs == nil}),

@@ -24,6 +24,10 @@ func (s *server) usage(w http.ResponseWriter, r *http.Request) (*health.Usage, e
 	return s.session(w, r).Usage(r.Context(), health.UsageQuery{Prefix: q.Get("prefix"), Depth: depth, Limit: limit})
 }
 
+func (s *server) requests(w http.ResponseWriter, r *http.Request) (*health.Requests, error) {
+	return s.session(w, r).Requests(r.Context())
+}
+
 func (s *server) activity(r *http.Request, cat catalog.Catalog) (health.RecentWork, error) {
 	return health.ReadRecentWork(r.Context(), cat)
 }

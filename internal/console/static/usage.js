@@ -1,7 +1,7 @@
 // Stored bytes and their cost, as in strandline du.
 import { removalText } from "./deletes.js";
-import { badge, card, h, link, note, patch, svg } from "./dom.js";
-import { bytes, count, dollars, number, qualified, sum } from "./format.js";
+import { badge, card, code, h, link, note, patch, svg, table } from "./dom.js";
+import { bytes, count, dollars, duration, number, qualified, sum } from "./format.js";
 import { Listing } from "./listing.js";
 import { Treemap } from "./treemap.js";
 import { entryHref, streamsHref, usageCells } from "./usagemap.js";
@@ -13,6 +13,7 @@ const PARTS = [
   { field: "second_copies", style: "published", title: "Second copies" },
   { field: "metadata", style: "deleted", title: "Metadata" },
 ];
+const REQUESTS = { put: "PUT, COPY, POST", list: "LIST", get: "GET, HEAD", delete: "DELETE" };
 
 const cost = (size) => dollars(size.dollars_per_month);
 const figures = (size) => [number(size.streams), qualified(number(size.rows), size), bytes(size.bytes), cost(size)];
@@ -41,6 +42,16 @@ function bucketCard(bucket) {
       h("b", {}, `${bytes(bucket[field].bytes)} · ${cost(bucket[field])}`), h("span", { class: "muted" }, details[field])))));
 }
 
+// Shows the response of GET /v1/requests.
+export function requestsCard(requests) {
+  const rates = ({ per_second: perSecond }) => Object.keys(REQUESTS).map((kind) => number(perSecond[kind], 2));
+  const rows = requests.processes.map((p) => [code(p.name), p.role, ...rates(p), duration(p.measured_seconds), cost(p)]);
+  rows.push([h("b", {}, "Estimated request bill"), "", ...rates(requests), "", h("b", {}, cost(requests))]);
+  return card("Bucket requests per second",
+    table(["Process", "Role", ...Object.values(REQUESTS).map((name) => `>${name}`), ">Measured over", ">Per month"], rows),
+    note(`At S3 Standard prices and without data transfer. It lacks the requests of: ${requests.missing.join(", ")}.`));
+}
+
 function breadcrumbs(prefix) {
   const levels = prefix.match(/[^/]*\/|[^/]+/g) ?? [];
   const crumb = (text, depth) => (depth === levels.length
@@ -59,13 +70,14 @@ const entryColumns = (role) => ({
 
 function explanation({ prefix, other, limited, dollars_per_gib_month: price }, role) {
   const all = streamsHref(prefix, role);
-  return note(limited && "This covers only the streams of your token. ", `Select a prefix or topic to see what it holds. Costs are at $${price} per GiB-month, without requests.`,
+  return note(limited && "This covers only the streams of your token. ", `Select a prefix or topic to see what it holds. Rows count once they are uploaded. Costs are at $${price} per GiB-month, without requests.`,
     other && [` The table has the ${number(ENTRIES)} largest entries, and omits ${count(other.streams, "stream")} with ${bytes(other.bytes)}. `, all && nameLink("List all streams", all)]);
 }
 
 export function storedBytes(page, role) {
   const [above, below] = [h("div"), h("div")], map = new Treemap("Live data by size"), list = new Listing(page, "storage", entryColumns(role));
   const live = Object.assign(card(null, above, map.element, list.element, below), { hidden: true });
+  const bill = h("div", { class: "region" });
   return [page.pollSlowly(async () => {
     const report = await page.api.json("v1/usage", { prefix: page.params.prefix, limit: ENTRIES });
     live.hidden = false;
@@ -73,6 +85,7 @@ export function storedBytes(page, role) {
     map.show(usageCells(report, map.area, role));
     list.show(report.entries);
     patch(below, explanation(report, role));
+    patch(bill, report.requests && requestsCard(report.requests));
     return report.bucket && bucketCard(report.bucket);
-  }), live];
+  }), live, bill];
 }

@@ -25,6 +25,8 @@ type Report struct {
 	Activity []Activity       `json:"activity,omitempty"`
 	// DeletionPaused is why that auditor deletes nothing.
 	DeletionPaused string `json:"deletion_paused,omitempty"`
+	// ListedStreams counts the streams for the verdict, including those without an uploaded row. It is 0 if unknown.
+	ListedStreams int64 `json:"-"`
 }
 
 // Server lets a client behind a load balancer tell the processes apart.
@@ -52,6 +54,7 @@ type Process struct {
 	// RewritingHeld returns why compaction is paused, or "".
 	RewritingHeld func() string
 	Audit         func() (*auditor.Summary, []Activity)
+	Requests      *RequestMeter
 }
 
 // Report completes a status and judges it. notReady is the process's readiness error, or nil.

@@ -43,7 +43,9 @@ type Usage struct {
 	Limited bool `json:"limited,omitempty"`
 	// Bucket is nil with a prefix or a limited token, because streams share objects.
 	Bucket *BucketUsage `json:"bucket,omitempty"`
-	Price  float64      `json:"dollars_per_gib_month"`
+	// Requests is nil if Bucket is.
+	Requests *Requests `json:"requests,omitempty"`
+	Price    float64   `json:"dollars_per_gib_month"`
 }
 
 // Stored is a size in the bucket with its cost.

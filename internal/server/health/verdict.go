@@ -55,7 +55,7 @@ func (st *Status) receiptProblems() []Problem {
 func (st *Report) Verdict() string {
 	problems := st.Problems
 	if len(problems) == 0 {
-		return fmt.Sprintf("Healthy. %s, %s, %s.\n", printable.Count(st.openShards(), "shard"), printable.Count(st.Streams-st.DeletedStreams, "stream"), st.uploadText())
+		return fmt.Sprintf("Healthy. %s, %s, %s.\n", printable.Count(st.openShards(), "shard"), st.streamsText(), st.uploadText())
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "Needs attention: %s.\n", printable.Count(len(problems), "problem"))
@@ -93,9 +93,9 @@ func PendingRows(c *Chain, s *Shard) uint64 {
 	return uint64(max(s.NextSeq, uploaded) - uploaded)
 }
 
-func (st *Status) uploadText() string {
+// RowsToUpload counts the acknowledged rows that are not uploaded, if the writers of all shards have responded.
+func (st *Status) RowsToUpload() (pending uint64, known bool) {
 	views := st.WriterViews()
-	var pending uint64
 	for i := range st.Chains {
 		c := &st.Chains[i]
 		if c.Closed {
@@ -103,9 +103,29 @@ func (st *Status) uploadText() string {
 		}
 		s := views[segment.Chain{Epoch: c.Epoch, Shard: c.Shard}]
 		if s == nil { // an embedded writer has no address to query
-			return "upload progress unknown"
+			return 0, false
 		}
 		pending += PendingRows(c, s)
+	}
+	return pending, true
+}
+
+// streamsText qualifies the catalog's count while it may lack new streams.
+func (st *Report) streamsText() string {
+	if st.ListedStreams > 0 {
+		return printable.Count(st.ListedStreams, "stream")
+	}
+	text := printable.Count(st.Streams-st.DeletedStreams, "stream")
+	if pending, known := st.RowsToUpload(); pending > 0 || !known {
+		text += " (not counting any without an uploaded row)"
+	}
+	return text
+}
+
+func (st *Status) uploadText() string {
+	pending, known := st.RowsToUpload()
+	if !known {
+		return "upload progress unknown"
 	}
 	if pending == 0 {
 		return "all rows uploaded"
