@@ -71,11 +71,11 @@ func failoverSettings(t *testing.T, client string) map[string]string {
 	t.Helper()
 	row := regexp.MustCompile(`(?m)^\| ` + client + " \\| `([a-z.]+)=(\\w+)`")
 	settings := map[string]string{}
-	for _, match := range row.FindAllStringSubmatch(fileText(t, "../../docs/guides/production.md"), -1) {
+	for _, match := range row.FindAllStringSubmatch(fileText(t, "../../docs/guides/kafka-tuning.md"), -1) {
 		settings[match[1]] = match[2]
 	}
 	if len(settings) == 0 {
-		t.Fatalf("the production guide has no settings for %s", client)
+		t.Fatalf("the tuning guide has no settings for %s", client)
 	}
 	return settings
 }

@@ -12,7 +12,7 @@ store: []
 # The chart adds sslrootcert and passfile from the secrets below, unless the URL has them.
 # A password here or in settings makes the settings file a Secret instead of a ConfigMap.
 catalog: ""
-# Optional: lossless declares that a database failover keeps every commit; see docs/guides/production.md before you choose it.
+# Optional: lossless declares that a database failover keeps every commit; see docs/guides/catalog-disasters.md before you choose it.
 # A hook stores lossless or lossy after every install and upgrade, and "" leaves the declaration as it is.
 catalogFailover: ""
 
