@@ -66,17 +66,16 @@ func TestConsoleShowsDeletes(t *testing.T) {
 	deleteFirstRecord(t, kafka, "orders")
 	run("topics delete orders")
 	tab.Open(up.url + "/#deletes")
-	seeDelete(tab, "jobs/", "2 streams", byAddress, leaves, "in 3 days")
+	seeDelete(tab, "jobs/", "2 streams", byAddress, leaves)
 	seeDelete(tab, "<u>one</u>", "by "+journal.LocalUser(), leaves)
 	seeDelete(tab, "cut", "Rows before 1.14", byAddress, leaves)
 	seeDelete(tab, "Erasure", "1 row", byAddress, leaves, "Receipt T-1")
 	seeDelete(tab, "topics/orders/0", "Trim", byAddress, leaves)
 	seeDelete(tab, "orders", "All partitions", byAddress, leaves)
 	tab.Until(notLate)
-	for _, d := range fetchJSON[broker.DeletesPage](t, up.url+"/v1/deletes?prefix=jobs/").Deletes {
-		if wait := d.LeavesBy.Sub(d.Time); wait != 72*time.Hour+removal {
-			t.Errorf("%s leaves the bucket after %v, want --gc-max-age and the graces", d.Name, wait)
-		}
+	jobs := fetchJSON[broker.DeletesPage](t, up.url+"/v1/deletes?prefix=jobs/").Deletes
+	if len(jobs) != 1 || jobs[0].LeavesBy.Sub(jobs[0].Time) != 72*time.Hour+removal {
+		t.Errorf("got %+v, want one delete that leaves the bucket after --gc-max-age and the graces", jobs)
 	}
 
 	tab.Open(up.url + "/#storage?prefix=jobs/")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/streams/streamops"
 )
@@ -118,5 +119,19 @@ func TestForwardedDeletesNameTheClient(t *testing.T) {
 	want := []string{"delete-prefix c/ local user ann@desk streams=2", "delete-prefix b/" + client + "streams=2", "delete " + names[1] + client + "streams=1"}
 	if got := x.deletes("", ""); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestPurgeRetriedFromAnotherAddressKeepsItsReceipt(t *testing.T) {
+	t.Parallel()
+	x := &teams{t: t}
+	x.near, x.far = newPeerPair(t)
+	_, err := x.near.site.cat.UpdateState(t.Context(), catalog.StateChange{Key: statetable.RebuildAfter06, Value: []byte("1"), Expect: catalog.AnyVersion})
+	x.near.site.must(err)
+	request := "DELETE " + x.appendRows("a", 0, 1) + "?purge=true&reference=T-1"
+	x.want(200, "", request, "")
+	x.want(200, "", request, "", forwardHeader, forwardDone, clientHeader, "192.0.2.2")
+	if ids := x.receiptIDs("", ""); len(ids) != 1 {
+		t.Errorf("receipts %q, want one", ids)
 	}
 }

@@ -1,6 +1,6 @@
 // Who deleted what, and by when its rows leave the bucket. The server computes every date.
 import { badge, card, code, h, heading, link, note, pager, table } from "./dom.js";
-import { count, relative, timestamp } from "./format.js";
+import { count, timestamp } from "./format.js";
 
 const PAGE = 50;
 const RECENT = 8;
@@ -43,26 +43,26 @@ function amount(d) {
   ].filter(Boolean).join(", ");
 }
 
-function removal(d, now) {
+function removal(d) {
   if (d.state === "removed") return [badge("confirmed", "good"), " Left the bucket by ", deadline(d.removed_at)];
   if (d.state === "overdue") return [badge("overdue", "bad"), " Should have left the bucket by ", deadline(d.leaves_by)];
   if (d.state === "elapsed") return ["Was to leave the bucket by ", deadline(d.leaves_by)];
-  return ["Leaves the bucket by ", deadline(d.leaves_by), below(relative(d.leaves_by, now), " at the latest")];
+  return ["Leaves the bucket by ", deadline(d.leaves_by)];
 }
 
-function row(d, now) {
+function row(d) {
   const kind = KINDS[d.kind] + (d.purge && d.kind !== "erase" ? ", with a purge" : ""), size = amount(d);
   return [
     h("div", { class: "prose" }, subject(d), below(kind, size && [" · ", size]),
       d.uncertain && h("div", { class: "warning" }, "The request is not known to have succeeded.")),
     [date(d.time), below("by ", h("bdi", {}, author(d)))],
-    h("div", { class: "prose" }, removal(d, now),
+    h("div", { class: "prose" }, removal(d),
       d.receipt && below(link(["Receipt ", h("bdi", {}, d.reference ?? d.receipt)], "receipts", { id: d.receipt }))),
   ];
 }
 
-const deleteTable = ({ deletes, time }, empty) =>
-  h("div", { class: "deletes" }, table(["Deleted", "Requested", "Removal"], deletes.map((d) => row(d, time)), empty));
+const deleteTable = (deletes, empty) =>
+  h("div", { class: "deletes" }, table(["Deleted", "Requested", "Removal"], deletes.map(row), empty));
 const caveat = () => note("The dates include the read graces, and assume that an auditor keeps up. Rows that retention expires are not listed.");
 const whenAndWho = (d) => [" on ", date(d.time), " by ", h("bdi", {}, author(d)), "."];
 
@@ -76,7 +76,7 @@ export function recentDeletes(page) {
     const coversAll = prefix && newest.kind === "delete-prefix" && !newest.uncertain && prefix.startsWith(newest.name);
     return card("Recent deletes",
       coversAll && h("p", {}, "The streams that started with ", code(newest.name), " were deleted", whenAndWho(newest)),
-      deleteTable(found, "No deletes are recorded."), newest && caveat(),
+      deleteTable(found.deletes, "No deletes are recorded."), newest && caveat(),
       found.next && h("div", { class: "pager" }, link("All deletes", "deletes", { prefix }, "button")));
   }, []);
 }
@@ -99,7 +99,7 @@ export function streamDeletes(page) {
     const found = await page.api.json("v1/deletes", { stream: name, limit: PAGE });
     const deletes = found.deletes.filter((d) => d.kind !== "trim").slice(0, RECENT);
     if (!deletes.length) return stream ? card("Deleted", h("p", {}, "This stream was deleted. No event records when or by whom.")) : [];
-    return card("Deleted", h("p", {}, streamVerdict(stream, deletes)), deleteTable({ ...found, deletes }));
+    return card("Deleted", h("p", {}, streamVerdict(stream, deletes)), deleteTable(deletes));
   }, []);
 }
 
@@ -107,6 +107,6 @@ export function deletes(page) {
   const { prefix, before } = page.params;
   return [heading("Storage", "storage", prefix ? `Deletes in ${prefix}` : "Deletes"), page.pollSlowly(async () => {
     const found = await page.api.json("v1/deletes", { prefix, before, limit: PAGE });
-    return card(null, deleteTable(found, "No deletes are recorded."), caveat(), pager("deletes", page.params, "before", found.next));
+    return card(null, deleteTable(found.deletes, "No deletes are recorded."), caveat(), pager("deletes", page.params, "before", found.next));
   })];
 }

@@ -14,8 +14,8 @@ function stateBadge(receipt) {
 const row = (receipt) => [
   h("div", { class: "name" }, receipt.reference ?? "–", below(receipt.id)),
   KINDS[receipt.kind] ?? receipt.kind,
-  h("div", {}, date(receipt.requested_at), below(`by ${receipt.requested_by}`)),
-  h("div", {}, `${receipt.rows_estimated ? "about " : ""}${number(receipt.rows)}`, receipt.unchecked ? below(`${number(receipt.unchecked)} unchecked`) : null),
+  [date(receipt.requested_at), below(`by ${receipt.requested_by}`)],
+  [`${receipt.rows_estimated ? "about " : ""}${number(receipt.rows)}`, receipt.unchecked ? below(`${number(receipt.unchecked)} unchecked`) : null],
   deadline(receipt.deadline),
   h("div", { class: "prose" }, stateBadge(receipt),
     receipt.completed_at ? below(deadline(receipt.completed_at)) : null,
