@@ -235,9 +235,11 @@ func TestConsoleStorageInBrowser(t *testing.T) {
 	h.run("auditor", "--once", "--gc-max-age", "0s")
 
 	// A reader shows the deletes of both auditors, which have exited.
-	tab.Open(start(t, "reader", "--dir", h.dir).url + "/#storage")
-	tab.See("In the bucket", "Second copies", "Estimated request bill", "other readers", "after the read grace", "with no live rows")
+	tab.Open(start(t, "reader", "--dir", h.dir).url + "/#auditor")
+	tab.See("after the read grace", "with no live rows")
 	tab.Until(`new Set([...document.querySelectorAll("td[data-label=Auditor]")].map((td) => td.innerText)).size === 2`)
+	tab.Click("Storage")
+	tab.See("In the bucket", "Second copies", "Estimated request bill", "other readers")
 	tab.Until(`(() => {
 		const [large, small] = [...document.querySelectorAll(".cell")].map((cell) => cell.offsetWidth * cell.offsetHeight);
 		return small > 0 && large > 2 * small;

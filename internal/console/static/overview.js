@@ -1,7 +1,8 @@
 import { Series } from "./chart.js";
 import { advice, command, commandLine } from "./commands.js";
+import { removalText } from "./deletes.js";
 import { badge, card, code, h, link, list, note, patch, table, tile, tiles } from "./dom.js";
-import { bytes, clock, count, dollars, duration, number, qualified, ranges, relative, sum } from "./format.js";
+import { bytes, clock, count, dollars, duration, number, qualified, ranges, sum } from "./format.js";
 import { totalLagTile } from "./lag.js";
 
 // S3 Standard prices in dollars per million requests.
@@ -111,7 +112,7 @@ function figures(status, ingest, pending) {
     tile("Not yet in the bucket", known ? qualified(count(waiting, "row"), { partial: !all }) : "–",
       all ? "All shards" : known ? `Unknown for ${count(current.length - known, "shard")}` : "Shown by a writer's console", known > 0 && pending.chart("rows")),
     tile("Dead bytes", bytes(dead.bytes),
-      dead.objects ? `Next rewrite due ${relative(dead.next_deadline, status.time)}` : "No deleted rows await a rewrite"),
+      dead.objects ? removalText(status.dead_removal ?? {}) : "No deleted rows await a rewrite"),
   ];
 }
 
