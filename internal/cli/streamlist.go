@@ -106,7 +106,7 @@ func (l *streamList) finish() error {
 		return err
 	}
 	if l.lacksRows {
-		fmt.Fprintln(l.stderr, "strandline: a > marks a lower bound: ROWS and BYTES do not count rows until they are uploaded")
+		fmt.Fprintln(l.out, "\nA > marks a lower bound. ROWS and BYTES do not count rows until they are uploaded.")
 	}
 	if !l.json {
 		return nil
