@@ -1,17 +1,15 @@
 package access
 
 import (
-	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
-	"unicode/utf16"
 
 	"github.com/strandline/strandline/internal/base/private"
 	"github.com/strandline/strandline/internal/base/textfile"
@@ -24,8 +22,8 @@ const (
 )
 
 // AddEntry adds a line to a token file, which it creates if necessary. It replaces the file
-// atomically, and keeps its other bytes, mode and owner. Concurrent calls lose no line. It refuses
-// a file that a server would not start with. After an error, the file is unchanged.
+// atomically, in UTF-8 with LF, and keeps its other lines, mode and owner. Concurrent calls lose no line.
+// It refuses a file that a server would not start with. After an error, the file is unchanged.
 func AddEntry(ctx context.Context, path string, e Entry) error {
 	path, err := resolveLinks(path)
 	if err != nil {
@@ -70,7 +68,14 @@ func withEntry(text []byte, e Entry) ([]byte, error) {
 	if slices.ContainsFunc(existing, func(x Entry) bool { return x.Name == e.Name }) {
 		return nil, fmt.Errorf("a token named %s exists; choose another name, or remove its line to revoke it", e.Name)
 	}
-	text = appendLine(text, e.Line())
+	lines, err := textfile.Decode(text)
+	if err != nil {
+		return nil, err
+	}
+	if lines != "" && !strings.HasSuffix(lines, "\n") {
+		lines += "\n"
+	}
+	text = []byte(lines + e.Line() + "\n")
 	if len(text) > maxFileBytes {
 		return nil, errors.New("the file would be larger than 1 MiB; remove unused tokens")
 	}
@@ -78,36 +83,6 @@ func withEntry(text []byte, e Entry) ([]byte, error) {
 		return nil, fmt.Errorf("%w; correct the file, and run the command again", err)
 	}
 	return text, nil
-}
-
-// appendLine uses the file's own encoding and line ends.
-func appendLine(text []byte, line string) []byte {
-	encode := encoderOf(text)
-	end := "\n"
-	if bytes.Contains(text, encode("\r\n")) {
-		end = "\r\n"
-	}
-	decoded, _ := textfile.Decode(text) // the caller parses the result
-	if decoded != "" && decoded[len(decoded)-1] != '\n' {
-		line = end + line
-	}
-	return append(text, encode(line+end)...)
-}
-
-func encoderOf(text []byte) func(string) []byte {
-	if !textfile.HasUTF16Mark(text) {
-		return func(s string) []byte { return []byte(s) }
-	}
-	var order binary.AppendByteOrder = binary.BigEndian
-	if text[0] == 0xff {
-		order = binary.LittleEndian
-	}
-	return func(s string) (encoded []byte) {
-		for _, unit := range utf16.Encode([]rune(s)) {
-			encoded = order.AppendUint16(encoded, unit)
-		}
-		return encoded
-	}
 }
 
 // replaceFile needs the lock, which also reserves the temporary name.
