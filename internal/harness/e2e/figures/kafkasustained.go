@@ -141,7 +141,7 @@ func (t *trial) measureReplays(ctx context.Context, stage string, perPartition [
 }
 
 func sustainedProducer(ctx context.Context, t *trial) error {
-	return t.saturate(ctx, t.lasting(15*time.Minute), targets{mirroredS3: atLeast(1.3)})
+	return t.saturate(ctx, t.lasting(15*time.Minute), targets{mirroredS3: atLeast(3)})
 }
 
 // clusterLoad measures latency under a light load, and then the highest rate.
