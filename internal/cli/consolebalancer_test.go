@@ -92,26 +92,8 @@ func TestConsoleFiguresBehindBalancer(t *testing.T) {
 	tab.Until(`/Not yet in the bucket\s+5 rows\s+All shards/.test(document.body.innerText) && document.querySelectorAll(".badge.good").length === 2`)
 	tab.Until(`/Ingest rate\s+0 rows\/s/.test(document.body.innerText) && document.querySelectorAll(".tile > .chart path[d*=L]").length === 2`)
 	for _, address := range []string{a.url, toB.url} {
-		tab.Until(fmt.Sprintf(`[...document.querySelectorAll("tr")].some(r => r.cells[0].textContent === %q && r.lastChild.textContent.startsWith("$"))`, address))
+		tab.Until(fmt.Sprintf(`[...document.querySelectorAll("tr")].some(r => r.cells[0].textContent === %q && r.lastChild.textContent.includes("$"))`, address))
 	}
-
-	// Two processes have different counters, and one restarts with higher ones. Neither makes a request.
-	var scrapes atomic.Int64
-	idle := func(w http.ResponseWriter, r *http.Request) bool {
-		if r.URL.Path != "/metrics" {
-			return false
-		}
-		n := scrapes.Add(1)
-		started := 1 + min(n/4, 1)*(n%2)
-		_, _ = fmt.Fprintf(w, "strandline_start_time_seconds{address=\"idle-%d\"} %d\nstrandline_store_requests_total{op=\"put\"} %d\n", n%2, started, 1000*started+500*(n%2))
-		return true
-	}
-	tab.Until(`new MutationObserver(() => (window.billed ||= /idle-\d\t.*\$[0.,]*[1-9]/.test(document.body.innerText))).observe(document.body, {subtree: true, childList: true}) ?? true`)
-	front.intercept.Store(&idle)
-	for n := range int64(7) {
-		eventually(t, "the page scrapes again", func() bool { return scrapes.Load() > n })
-	}
-	tab.Until(`!window.billed && [...document.querySelectorAll("tr")].filter(r => /^idle-.*\$0\.00$/.test(r.textContent)).length === 2`)
 
 	front.use(a.url)
 	silent := func(w http.ResponseWriter, _ *http.Request) bool {

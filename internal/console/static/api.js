@@ -129,9 +129,9 @@ export class Client {
   async metrics() {
     const text = await this.text("metrics");
     const series = (name) => [...text.matchAll(new RegExp(`^${name}(\\{.*\\})? (\\S+)$`, "gm"))];
-    const [, labels, started] = series("strandline_start_time_seconds")[0] ?? [];
+    const [, labels] = series("strandline_start_time_seconds")[0] ?? [];
     return {
-      address: labels?.match(/address="(.*)"/)[1], started,
+      address: labels?.match(/address="(.*)"/)[1],
       role: series("strandline_build_info")[0]?.[1].match(/command="(\w+)"/)[1],
       total: (name, label = "") => sum(series(name), ([, labels = "", value]) => (labels.includes(label) ? Number(value) : 0)),
     };

@@ -4,16 +4,8 @@ import { removalText } from "./deletes.js";
 import { badge, card, code, h, link, list, note, patch, table, tile, tiles } from "./dom.js";
 import { bytes, clock, count, dollars, duration, number, qualified, ranges, sum } from "./format.js";
 import { totalLagTile } from "./lag.js";
+import { requestsCard } from "./usage.js";
 
-// S3 Standard prices in dollars per million requests.
-const PRICES = [
-  { name: "PUT, COPY, POST", price: 5, ops: ["put", "create-upload", "upload-part", "copy-part", "complete"] },
-  { name: "LIST", price: 5, ops: ["list", "list-uploads"] },
-  { name: "GET, HEAD", price: 0.4, ops: ["get", "head"] },
-  { name: "DELETE", price: 0, ops: ["delete", "abort"] },
-];
-const MONTH_SECONDS = 30 * 86400;
-const BILL_SECONDS = 300;
 const RATE_SECONDS = 60;
 const FORGET_MS = 60_000; // after which a process that no longer responds is left out
 const FORGET_AMONG = 5; // with more processes, each responds less often and is kept longer
@@ -171,26 +163,6 @@ function latencies({ dependencies = [] }) {
   return rows.length > 0 && card("Latency", table(["Measured by", ">Catalog round trip", ">Bucket request"], rows));
 }
 
-// Adds a scrape to its process's samples. Counters are only ever compared within one run of one process.
-function sampleRequests(processes, metrics) {
-  const { address = "unnamed process", started } = metrics, previous = processes.get(address);
-  const now = { time: performance.now() / 1000, totals: PRICES.map(({ ops }) => sum(ops, (op) => metrics.total("strandline_store_requests_total", `op="${op}"`))) };
-  const samples = started && previous?.started === started ? previous.samples.filter((s) => now.time - s.time <= BILL_SECONDS) : [];
-  const [first] = samples, seconds = first && now.time - first.time;
-  const rates = first && now.totals.map((total, i) => (total - first.totals[i]) / seconds);
-  return processes.update(address, { started, samples: [...samples, now], seconds, rates });
-}
-
-function requests(processes) {
-  const cost = (rates) => sum(PRICES.map(({ price }, i) => (rates[i] * MONTH_SECONDS * price) / 1e6), Number);
-  const rows = processes.map(({ address, seconds, rates }) =>
-    [code(address), ...PRICES.map((_, i) => (rates ? number(rates[i], 2) : "–")), rates ? duration(seconds) : "–", rates ? dollars(cost(rates)) : "Measuring…"]);
-  const measured = processes.filter((p) => p.rates);
-  rows.push([h("b", {}, "Estimated request bill"), ...PRICES.map(() => ""), "", h("b", {}, measured.length ? dollars(sum(measured, (p) => cost(p.rates))) : "Measuring…")]);
-  return card("Bucket requests per second", table(["Process", ...PRICES.map(({ name }) => `>${name}`), ">Measured over", ">Per month"], rows),
-    note(`Covers only the ${measured.length > 1 ? `${measured.length} processes` : "process"} measured through this address, at S3 Standard prices and without data transfer.`));
-}
-
 function cacheFigures(metrics) {
   const value = (name) => metrics.total(`strandline_object_cache_${name}`);
   return tiles(
@@ -201,10 +173,10 @@ function cacheFigures(metrics) {
 }
 
 export function overview(page, role) {
-  const [scraped, servers, ingest, pending] = [new Processes(), new Processes(), new Series(), new Series()];
+  const [servers, ingest, pending] = [new Processes(), new Series(), new Series()];
   const own = page.poll(async () => {
-    const metrics = await page.api.metrics();
-    return [role === "cache" && [note("Figures of ", code(metrics.address)), cacheFigures(metrics)], requests(sampleRequests(scraped, metrics))];
+    const metrics = role === "cache" && (await page.api.metrics());
+    return [metrics && [note("Figures of ", code(metrics.address)), cacheFigures(metrics)], requestsCard(await page.api.json("v1/requests"))];
   });
   if (role === "cache") return [h("h1", {}, "Object cache"), own];
 
