@@ -46,4 +46,5 @@ func TestTokenFileLineEnds(t *testing.T) {
 		cli(t, "", "streams", "--server", up.url, "--token-from", keys.from(name)).want(t, exitOK)
 	}
 	cli(t, keys.tokens["a"]+"\rmore\r", "token", "hash", "a", "--scopes", "read").want(t, exitOK, keys.lines[0])
+	cli(t, " "+keys.tokens["a"]+" \t\n", "token", "hash", "a", "--scopes", "read").want(t, exitOK, keys.lines[0])
 }

@@ -168,7 +168,7 @@ func (a *configureCommands) tokenHashCommand() *cobra.Command {
 	return cmd
 }
 
-// typedToken is the one line of standard input.
+// typedToken is the one line of standard input, without the white space that --token-from drops too.
 func (a *configureCommands) typedToken(context.Context) (string, error) {
 	const most = 4096
 	in := bufio.NewReader(io.LimitReader(a.in, most))
@@ -185,7 +185,7 @@ func (a *configureCommands) typedToken(context.Context) (string, error) {
 	if strings.TrimSpace(rest) != "" {
 		a.warnf("input after the first line is ignored; run the command once for each token")
 	}
-	return line, nil
+	return strings.TrimSpace(line), nil
 }
 
 // issueToken stores or prints an entry, and its token unless that is empty.
