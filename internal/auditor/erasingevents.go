@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/segment"
 )
@@ -22,9 +23,13 @@ const purgedName = journal.PurgedName
 // eraseFromCatalog removes the names from events and burned keys, which would otherwise age out.
 // No job can derive such a key again, and the sweep finds an upload that arrives late.
 func (f *finished) eraseFromCatalog(ctx context.Context) error {
-	r := newRedactor(slices.Sorted(maps.Keys(f.streams)))
+	topics, err := topic.LoadPrefix(ctx, f.Catalog)
+	if err != nil {
+		return err
+	}
+	r := newRedactor(slices.Sorted(maps.Keys(f.streams)), topics)
 	var b catalog.ForgetBatch
-	err := f.eachIntent(ctx, segment.ObjPrefix, func(in *catalog.Intent) {
+	err = f.eachIntent(ctx, segment.ObjPrefix, func(in *catalog.Intent) {
 		if in.State == catalog.IntentBurned && r.text(in.Key) != in.Key {
 			b.Burned = append(b.Burned, in.Key)
 		}
@@ -69,16 +74,17 @@ func (f *finished) redactedEvents(ctx context.Context, r *redactor) (changed []c
 	}
 }
 
-// redactor removes the names of purged streams, and the prefixes by which they were purged.
+// redactor removes the names of purged streams, of their topics, and the prefixes by which they were purged.
 type redactor struct {
 	names        []string // sorted
 	replacements map[string]string
+	topics       topic.Prefix
 	// prefixes has the event of each prefix's latest purge. Later events are about new streams.
 	prefixes map[string]int64
 }
 
-func newRedactor(sortedNames []string) *redactor {
-	r := &redactor{names: sortedNames, replacements: map[string]string{}, prefixes: map[string]int64{}}
+func newRedactor(sortedNames []string, topics topic.Prefix) *redactor {
+	r := &redactor{names: sortedNames, topics: topics, replacements: map[string]string{}, prefixes: map[string]int64{}}
 	for _, name := range sortedNames {
 		r.replacements[segment.StreamPrefix(name)] = segment.ObjPrefix + purgedName + "/"
 		r.replacements[strconv.Quote(name)] = purgedName
@@ -86,14 +92,18 @@ func newRedactor(sortedNames []string) *redactor {
 	return r
 }
 
-// learnPrefix adds the prefix of an event that purged one of the streams.
+// learnPrefix adds the prefix of an event that purged one of the streams, or deleted its topic.
+// The purge of a topic can come after its deletion, and then has no event.
 func (r *redactor) learnPrefix(e catalog.AuditRow) {
-	if !journal.PurgesPrefix(e) {
+	prefix := e.Subject
+	if e.Kind == journal.TopicDeleteKind {
+		prefix = r.topics.Streams(e.Subject)
+	} else if !journal.PurgesPrefix(e) {
 		return
 	}
-	first, _ := slices.BinarySearch(r.names, e.Subject)
-	if first < len(r.names) && strings.HasPrefix(r.names[first], e.Subject) {
-		r.prefixes[e.Subject] = max(r.prefixes[e.Subject], e.Seq)
+	first, _ := slices.BinarySearch(r.names, prefix)
+	if first < len(r.names) && strings.HasPrefix(r.names[first], prefix) {
+		r.prefixes[prefix] = max(r.prefixes[prefix], e.Seq)
 	}
 }
 
@@ -116,6 +126,7 @@ func (r *redactor) text(text string) string {
 
 func (r *redactor) event(e catalog.AuditRow) catalog.AuditRow {
 	e = journal.EraseName(e, func(name string) bool { return r.covers(name, e.Seq) })
+	e = journal.EraseTopicName(e, func(name string) bool { return e.Seq <= r.prefixes[r.topics.Streams(name)] })
 	e.Subject, e.Detail = r.text(e.Subject), r.text(e.Detail)
 	return e
 }

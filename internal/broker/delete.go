@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
@@ -160,7 +161,8 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 		return out, err
 	}
 	defer s.endStreamLeases(ctx, stream, &err)
-	if err := s.checkCurrent(ctx, stream); err != nil {
+	before, err := s.currentStream(ctx, stream)
+	if err != nil {
 		return out, err
 	}
 	receipt, err := s.newReceiptRun(ctx, o.Purge, Purge{Kind: erasure.KindPurge, Reference: o.Reference, Stream: stream})
@@ -168,6 +170,9 @@ func (s *Session) Delete(ctx context.Context, stream string, o DeleteOptions) (o
 		return out, err
 	}
 	d := &streamDeletion{session: s, name: stream, opts: o, receipt: receipt, change: s.attempting(event{eventDelete, stream, deletedVerb(o.Purge)})}
+	if before.Deleted && !o.Purge && !o.Force && s.hasDeleteEvent(ctx, stream) {
+		d.recordedEnd = before.LiveFrom
+	}
 	out.Taken, err = s.WithAllRows(ctx, stream, o, d.deletePublished)
 	out.Stream = d.result
 	if o.Force && errors.Is(err, catalog.ErrNotFound) && s.deleteRecorded(ctx, stream) {
@@ -187,6 +192,8 @@ type streamDeletion struct {
 	session *Session
 	name    string
 	opts    DeleteOptions
+	// recordedEnd is where an earlier delete ended, if its event also serves for a repeat.
+	recordedEnd segment.Pos
 
 	result  catalog.Stream
 	change  *attemptedChange
@@ -198,7 +205,7 @@ func (d *streamDeletion) deletePublished(ctx context.Context) error {
 	err := d.receipt.inBatch(ctx, func(ctx context.Context) (err error) {
 		d.result, err = trimmer.DeleteStream(ctx, d.name)
 		onlyUnpublished := d.opts.Force && errors.Is(err, catalog.ErrNotFound) && d.session.deleteRecorded(ctx, d.name)
-		if err == nil || onlyUnpublished {
+		if err == nil && !d.isRepeat() || onlyUnpublished {
 			d.change.committed(ctx)
 		}
 		if err != nil || !d.opts.Purge {
@@ -209,11 +216,41 @@ func (d *streamDeletion) deletePublished(ctx context.Context) error {
 		}
 		return nil
 	})
+	if d.isRepeat() {
+		return err
+	}
 	if d.result.Deleted { // even if its purge or journal entry failed
 		d.change.attempted, d.change.err = true, nil
 		return err
 	}
 	return d.change.note(asNoStream(d.name, err))
+}
+
+// isRepeat reports whether the delete has found no row that a recorded one had not deleted.
+func (d *streamDeletion) isRepeat() bool {
+	return d.recordedEnd != segment.Pos{} && d.result.LiveFrom == d.recordedEnd
+}
+
+// repeatSearch is how many events are searched for an earlier delete. Beyond them, a repeat is recorded.
+const repeatSearch = 10_000
+
+// hasDeleteEvent reports whether the stream's latest delete is recorded as successful. It reports false
+// while rows await salvage, because a repeat can delete more of them.
+func (s *Session) hasDeleteEvent(ctx context.Context, stream string) (recorded bool) {
+	left := repeatSearch
+	err := health.EachEvent(ctx, s.catalog, 0, catalog.MaxPage, func(e catalog.AuditRow) (more bool) {
+		left--
+		d, ok := deleteOf(e)
+		if !ok || d.Kind != eventDelete && d.Kind != eventDeletePrefix {
+			return left > 0
+		}
+		if streams, named := d.streams(""); !named || !streams.has(stream) {
+			return left > 0
+		}
+		recorded = !d.Uncertain
+		return false
+	})
+	return err == nil && recorded && !stranded.HasRecord(ctx, s.State(), stream)
 }
 
 // StillApplies ends the ErrNoStream of a delete or trim that was recorded nevertheless.
@@ -243,10 +280,17 @@ func deletedVerb(purge bool) string {
 // checkCurrent refuses a catalog that lacks some of the stream's slots. A change would commit there
 // and then fail. Other errors are left to the change.
 func (b *Broker) checkCurrent(ctx context.Context, stream string) error {
-	if _, err := b.catalog.Stream(ctx, stream); errors.Is(err, catalog.ErrRolledBack) {
-		return fmt.Errorf("nothing was changed in stream %q: %w", stream, err)
+	_, err := b.currentStream(ctx, stream)
+	return err
+}
+
+// currentStream is checkCurrent that also returns the stream, or zero if it could not be read.
+func (b *Broker) currentStream(ctx context.Context, stream string) (catalog.Stream, error) {
+	found, err := b.catalog.Stream(ctx, stream)
+	if errors.Is(err, catalog.ErrRolledBack) {
+		return found, fmt.Errorf("nothing was changed in stream %q: %w", stream, err)
 	}
-	return nil
+	return found, nil
 }
 
 // checkLast evaluates a condition, once the catalog has all of the stream's rows.

@@ -38,8 +38,8 @@ func (l *deleteListing) addDates(ctx context.Context, cat catalog.Catalog) error
 	return nil
 }
 
-// receiptsOf returns the receipt of a purge or an erasure. Only an erasure's event has the ID, so
-// without a name there can be several candidates. all is sorted, newest first.
+// receiptsOf returns the receipt of a purge or an erasure. An erasure's event has the ID, and other receipts
+// link their events. An interrupted request has no link, so it can have several candidates. all is sorted, newest first.
 func (l *deleteListing) receiptsOf(d *ListedDelete, all []erasure.Receipt) (candidates []*erasure.Receipt) {
 	if !d.Purge {
 		return nil
@@ -47,6 +47,7 @@ func (l *deleteListing) receiptsOf(d *ListedDelete, all []erasure.Receipt) (cand
 	streams, named := d.streams(l.topics)
 	selection := streams.selection()
 	var same *erasure.Receipt
+	var linked []*erasure.Receipt
 	for i := range all {
 		r := &all[i]
 		if r.ID == d.Receipt {
@@ -54,6 +55,9 @@ func (l *deleteListing) receiptsOf(d *ListedDelete, all []erasure.Receipt) (cand
 		}
 		if d.Kind == eventErase || r.Kind != d.receiptKind() || r.RequestedBy != d.By {
 			continue
+		}
+		if slices.Contains(r.Events, d.Time.UnixNano()) {
+			linked = append(linked, r)
 		}
 		distance := r.Requested.Sub(d.Time).Abs()
 		if distance <= sameRequestTime {
@@ -66,6 +70,9 @@ func (l *deleteListing) receiptsOf(d *ListedDelete, all []erasure.Receipt) (cand
 		if named && r.Selection == selection && (wasPending || justAfter) && nearer {
 			same = r
 		}
+	}
+	if len(linked) == 1 {
+		return linked
 	}
 	if same != nil {
 		return []*erasure.Receipt{same}

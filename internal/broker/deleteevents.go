@@ -15,7 +15,7 @@ import (
 
 // The event of a topic's deletion, and its detail with a purge.
 const (
-	EventTopicDelete = "topic-delete"
+	EventTopicDelete = journal.TopicDeleteKind
 	TopicPurgedVerb  = "deleted with a purge"
 )
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
@@ -30,4 +31,13 @@ func (s *Session) Purges(ctx context.Context, names []string) ([]streamops.Purge
 		}
 	}
 	return s.streams.Purges(ctx, names)
+}
+
+// EraseTopicFromEvents completes the purge of a deleted topic that has no stream, and reports whether
+// an event named it. Call it after checking the caller's rights.
+func (s *Session) EraseTopicFromEvents(ctx context.Context, topics topic.Prefix, name string) (named bool, _ error) {
+	if s.streams == nil {
+		return false, ErrCannotDelete
+	}
+	return s.streams.EraseTopicFromEvents(ctx, topics, name)
 }

@@ -60,6 +60,8 @@ type receiptRun struct {
 	counted catalog.Stream
 	// created means that this request has stored an unfinished receipt, and may withdraw it.
 	created bool
+	// lastEvent is the ID of the last event before the request's own.
+	lastEvent *int64
 }
 
 // newReceiptRun checks a request. Below the format level of receipts, a plain purge runs without one.
@@ -207,6 +209,9 @@ func (r *receiptRun) plannedEnd(s *catalog.Stream) segment.Pos {
 
 // begin counts the rows, and stores an unfinished receipt if it knows which rows will be deleted.
 func (r *receiptRun) begin(ctx context.Context, counter *rowCounter) error {
+	if err := r.noteLastEvent(ctx); err != nil {
+		return err
+	}
 	r.work, r.live = erasure.Work{}, map[erasure.Tag]segment.Pos{}
 	err := r.eachPage(ctx, func(page []catalog.Stream) error {
 		for i := range page {
@@ -259,6 +264,9 @@ func (r *receiptRun) storeUnfinished(ctx context.Context) error {
 func (r *receiptRun) finish(ctx context.Context) error {
 	s := r.session
 	return journal.Batch(ctx, func(ctx context.Context) error {
+		if err := r.linkEvents(ctx); err != nil {
+			return err
+		}
 		streams := 0
 		err := r.eachPage(ctx, func(page []catalog.Stream) error {
 			n, err := r.addTargets(ctx, &r.work, page, func(s *catalog.Stream) segment.Pos { return s.LiveFrom })

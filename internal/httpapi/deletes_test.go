@@ -83,6 +83,47 @@ func TestDeletesStayWithinATokensLimits(t *testing.T) {
 	}
 }
 
+func TestFinishedPurgesKeepTheirReceipts(t *testing.T) {
+	x := newReceiptTeams(t)
+	x.fill("shared", "a/", "b/", "c/")
+	_, single := x.stream("a/", 1)
+	x.want(200, "root", "DELETE "+single+"?purge=true&reference=T-1", "")
+	x.want(200, "root", "DELETE /v1/streams?prefix=b/&purge=true&reference=T-2", "")
+	x.want(200, "root", "DELETE /v1/streams?prefix=c/&purge=true&reference=T-3", "")
+	rows, err := x.near.site.cat.AuditRows(t.Context(), 0, MaxPage)
+	x.near.site.must(err)
+	for i := range rows {
+		rows[i] = journal.EraseName(rows[i], func(string) bool { return true })
+	}
+	_, err = x.near.site.cat.ForgetStreams(t.Context(), catalog.ForgetBatch{Events: rows})
+	x.near.site.must(err)
+	want := []string{"delete-prefix token root T-3 streams=2 rows=2", "delete-prefix token root T-2 streams=2 rows=2", "delete token root T-1 streams=1 rows=1"}
+	if got := x.deletes("root", ""); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestARepeatedDeleteIsRecordedOnlyIfItAddsSomething(t *testing.T) {
+	x := newReceiptTeams(t)
+	name := x.fill("shared", "a/")[0]
+	_, path := x.stream("a/", 0)
+	deleteAgain := func(query string, want int) {
+		t.Helper()
+		x.want(200, "root", "DELETE "+path+query, "")
+		if got := x.deletes("root", ""); len(got) != want {
+			t.Fatalf("got %q, want %d deletes", got, want)
+		}
+	}
+	deleteAgain("", 1)
+	deleteAgain("", 1)
+	x.fill("local", "a/")
+	deleteAgain("", 2)
+	x.near.site.must(x.near.site.cat.Audit(t.Context(), "delete", name, "deleted by token t; the request failed, and may not have been applied"))
+	deleteAgain("", 4)
+	deleteAgain("", 4)
+	deleteAgain("?purge=true", 5)
+}
+
 func TestDeletesReadEveryFormOfEvent(t *testing.T) {
 	x := newTeams(t)
 	var want []string

@@ -2,6 +2,7 @@ package topics
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
@@ -33,26 +34,39 @@ func (s *Session) PurgeTopic(ctx context.Context, name, reference string) (recei
 		return isPartition && (index < rec.Partitions || st.Last.Less(st.LiveFrom))
 	}
 	p := broker.Purge{Kind: erasure.KindTopic, Reference: reference, Prefixes: prefixes, Only: covered, Continues: ErrTopicDeleting}
-	return s.caller.WithReceipt(ctx, p, func(ctx context.Context) error {
+	eraseName := func(ctx context.Context) (bool, error) { return s.caller.EraseTopicFromEvents(ctx, prefix, name) }
+	receipt, err = s.caller.WithReceipt(ctx, p, func(ctx context.Context) error {
 		if rec.exists() {
 			return s.deleteTopics(ctx, []Deletion{{Name: name, purge: true}}, defined)[0]
 		}
-		return s.checkRemains(ctx, name, &p)
+		found, err := s.hasStream(ctx, &p)
+		if err == nil && !found {
+			found, err = eraseName(ctx)
+		}
+		if err == nil && !found {
+			return noTopic(name)
+		}
+		return err
 	})
+	if err != nil || !rec.exists() {
+		return receipt, err
+	}
+	// An auditor erases a topic's name only together with one of its streams.
+	found, err := s.hasStream(ctx, &p)
+	if err == nil && !found {
+		_, err = eraseName(ctx)
+	}
+	if err != nil {
+		return receipt, fmt.Errorf("topic %q is deleted, but its name may remain in events; repeat the request: %w", name, err)
+	}
+	return receipt, nil
 }
 
-// checkRemains returns ErrNoTopic unless a deleted topic has left a stream to purge.
-func (s *Session) checkRemains(ctx context.Context, name string, p *broker.Purge) error {
-	found := false
+// hasStream reports whether a deleted topic has left a stream to purge.
+func (s *Session) hasStream(ctx context.Context, p *broker.Purge) (found bool, _ error) {
 	err := streamops.EachStream(ctx, s.broker.Catalog(), p.Prefixes[0], "", func(st *catalog.Stream) (bool, error) {
 		found = p.Only(st)
 		return !found, nil
 	})
-	if err != nil {
-		return err
-	}
-	if !found {
-		return noTopic(name)
-	}
-	return nil
+	return found, err
 }

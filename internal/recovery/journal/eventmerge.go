@@ -60,9 +60,9 @@ func (s *EventSet) Rows() []catalog.AuditRow {
 }
 
 // erasableName returns the name that another copy of the event may have lost, or "". A rule's
-// prefix needs no stream, so only a purge erases it.
+// prefix and a topic need no stream, so only a purge erases them.
 func erasableName(e Event) string {
-	if e.Kind == "retention-rule" {
+	if e.Kind == "retention-rule" || slices.Contains(eventsOnTopics, e.Kind) {
 		return e.Subject
 	}
 	return streamOf(e.row())

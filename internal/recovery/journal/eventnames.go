@@ -61,6 +61,20 @@ func EraseName(r catalog.AuditRow, purged func(name string) bool) catalog.AuditR
 	return r
 }
 
+// TopicDeleteKind is the kind of the event of a topic's deletion.
+const TopicDeleteKind = "topic-delete"
+
+// eventsOnTopics are the kinds of events whose subject is a topic's name.
+var eventsOnTopics = []string{"topic-create", "topic-change", TopicDeleteKind}
+
+// EraseTopicName is EraseName for the events that are about a topic.
+func EraseTopicName(r catalog.AuditRow, purged func(topic string) bool) catalog.AuditRow {
+	if slices.Contains(eventsOnTopics, r.Kind) && purged(r.Subject) {
+		r.Subject = PurgedName
+	}
+	return r
+}
+
 // replaceStream returns an event with a placeholder for the name that streamOf has found.
 func replaceStream(r catalog.AuditRow, placeholder string) catalog.AuditRow {
 	if r.Kind != catalog.AuditLoss {

@@ -81,7 +81,13 @@ func (s Schedule) RewriteDue(deleted time.Time) time.Time {
 func (s Schedule) LeavesBy(rewriteDue time.Time) time.Time {
 	// A shorter grace that was set later does not apply to the time before.
 	began := earlierDeadline(rewriteDue, s.Now)
-	return rewriteDue.Add(erasure.RemovalTime(s.readGrace.Deleting(began, catalog.DefaultReadGrace))).UTC()
+	grace := s.readGrace.Deleting(began, catalog.DefaultReadGrace)
+	// A first value has itself as the old one, although the default applied until then.
+	isFirstValue := s.readGrace.Old == s.readGrace.Value
+	if isFirstValue && began.Before(s.readGrace.Effective) {
+		grace = max(grace, catalog.DefaultReadGrace)
+	}
+	return rewriteDue.Add(erasure.RemovalTime(grace)).UTC()
 }
 
 // Removal is when some deleted data leaves the bucket. It includes the graces.

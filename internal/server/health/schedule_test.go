@@ -71,6 +71,22 @@ func TestOnlyRowsPastTheGracesAreOverdue(t *testing.T) {
 	}
 }
 
+func TestALowerGraceKeepsEarlierDeadlines(t *testing.T) {
+	t.Parallel()
+	purged := time.Unix(1e9, 0)
+	changed := purged.Add(2 * time.Minute)
+	for name, grace := range map[string]catalog.Margin{
+		"first": catalog.SeedMargin(2*time.Second, changed),
+		"later": {Seeded: true, Value: 2 * time.Second, Old: catalog.DefaultReadGrace, Effective: changed.Add(catalog.DefaultReadGrace)},
+	} {
+		s := Schedule{Now: changed.Add(time.Second), readGrace: grace}
+		r := s.removalOf([]catalog.DeadObject{{DeadBytes: catalog.DeadBytes{Deadline: purged}}})
+		if !r.OverdueSince.IsZero() || !r.LeavesBy.Equal(purged.Add(defaultRemoval)) {
+			t.Errorf("after the %s change: %+v, want the deadline of the receipt", name, r)
+		}
+	}
+}
+
 func TestEveryPauseIsExplained(t *testing.T) {
 	t.Parallel()
 	for _, hold := range auditor.Holds() {

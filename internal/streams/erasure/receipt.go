@@ -92,6 +92,23 @@ type Receipt struct {
 	// Accepted means that it waits only for versioning that the operator has accepted. It is then
 	// never overdue, and is pruned like a complete receipt.
 	Accepted bool `json:"accepted,omitempty"`
+	// Events has the times of its requests' events, in Unix nanoseconds. A time identifies an event
+	// after it has lost its name, and after a rebuild.
+	Events []int64 `json:"events,omitempty"`
+}
+
+// maxLinkedEvents bounds the size of a receipt whose request is repeated.
+const maxLinkedEvents = 256
+
+// LinkEvents adds to Events, and reports whether any was new.
+func (r *Receipt) LinkEvents(times ...int64) (added bool) {
+	before := len(r.Events)
+	for _, t := range times {
+		if len(r.Events) < maxLinkedEvents && !slices.Contains(r.Events, t) {
+			r.Events = append(r.Events, t)
+		}
+	}
+	return len(r.Events) > before
 }
 
 // Totals counts the receipts that are not complete.

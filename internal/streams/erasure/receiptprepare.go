@@ -115,7 +115,11 @@ func (t *Task) extend(ctx context.Context, state catalog.StateStore, r *Receipt,
 	after := before.union(w)
 	sameWork := t.State == Pending && after.equal(&before)
 	sameCounts := r.Rows+r.Superseded == 0 && r.Unchecked <= t.Unchecked
+	newEvents := t.LinkEvents(r.Events...)
 	if sameWork && sameCounts && t.Unfinished == r.Unfinished {
+		if newEvents {
+			return t.Save()
+		}
 		return nil, nil
 	}
 	if t.Unfinished || r.ID == t.ID { // both requests counted the same rows

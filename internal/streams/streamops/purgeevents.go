@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 )
@@ -17,23 +18,37 @@ func (m *Manager) EraseFromEvents(ctx context.Context, prefixes []string) error 
 	covered := func(name string) bool {
 		return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 	}
+	_, err := m.eraseFromEvents(ctx, func(e catalog.AuditRow) catalog.AuditRow { return journal.EraseName(e, covered) })
+	return err
+}
+
+// EraseTopicFromEvents is EraseFromEvents for a deleted topic that has no stream. It reports whether an event named it.
+func (m *Manager) EraseTopicFromEvents(ctx context.Context, topics topic.Prefix, name string) (named bool, _ error) {
+	return m.eraseFromEvents(ctx, func(e catalog.AuditRow) catalog.AuditRow {
+		e = journal.EraseName(e, func(stream string) bool { return strings.HasPrefix(stream, topics.Streams(name)) })
+		return journal.EraseTopicName(e, func(other string) bool { return other == name })
+	})
+}
+
+func (m *Manager) eraseFromEvents(ctx context.Context, erase func(catalog.AuditRow) catalog.AuditRow) (erased bool, _ error) {
 	for after := int64(0); ; {
 		page, err := m.cat.AuditRows(ctx, after, catalog.MaxPage)
 		if err != nil {
-			return fmt.Errorf("search the events for the purged prefix: %w", err)
+			return erased, fmt.Errorf("search the events for the purged name: %w", err)
 		}
 		var changed []catalog.AuditRow
 		for _, was := range page {
 			after = was.Seq
-			if e := journal.EraseName(was, covered); e != was {
+			if e := erase(was); e != was {
 				changed = append(changed, e)
 			}
 		}
 		if err := m.replaceEvents(ctx, changed); err != nil {
-			return fmt.Errorf("erase the purged prefix from events: %w", err)
+			return erased, fmt.Errorf("erase the purged name from events: %w", err)
 		}
+		erased = erased || len(changed) > 0
 		if len(page) < catalog.MaxPage {
-			return nil
+			return erased, nil
 		}
 	}
 }
