@@ -192,6 +192,7 @@ func (b *Broker) describer(q StreamQuery, cursors access.Prefixes) func(context.
 			return err
 		}
 		for i := range out {
+			details[i].ErasedRows = describer.CountErased(ctx, page[i].Name)
 			out[i].Details = &details[i]
 		}
 		if !q.Cursors {

@@ -62,8 +62,21 @@ func TestConsoleShowsDeletes(t *testing.T) {
 	run("rm --prefix jobs/ --yes")
 	cli(t, "", "rm", "<u>one</u>", "--dir", dir).want(t, exitOK)
 	fetchOK(t, http.MethodPost, up.url+"/v1/streams/cut/trim", "", `{"below": "1.14"}`)
+	const rowsShown = `document.querySelectorAll(".row").length === `
+	tab.Open(up.url + "/#stream?name=people")
+	tab.Until(rowsShown + "3")
 	run("erase --stream people --where id=2 --reference T-1")
+	tab.Until(rowsShown + `2 && !document.body.innerText.includes('"id":2')`)
+	tab.Open(up.url + "/#topic?name=orders&partition=0")
+	tab.Until(rowsShown + "3")
+	run("erase --topic orders --where id=3")
+	tab.Until(rowsShown + "2")
 	deleteFirstRecord(t, kafka, "orders")
+	tab.Until(rowsShown + "1")
+	tab.Click("Download a range")
+	tab.Until(`document.querySelector("[name=first]").value = "290"`)
+	tab.Submit("last", "280")
+	tab.See("starts at 290, after its end at 280")
 	run("topics delete orders")
 	tab.Open(up.url + "/#deletes")
 	seeDelete(tab, "jobs/", "2 streams", byAddress, leaves)
@@ -91,7 +104,7 @@ func TestConsoleShowsDeletes(t *testing.T) {
 	tab.Click("Receipt T-1")
 	seeDelete(tab, "T-1", "Erasure", "overdue", byAddress)
 	tab.Click("Auditor")
-	tab.See("2 receipts passed the deadline")
+	tab.See("3 receipts passed the deadline")
 }
 
 func deleteFirstRecord(t *testing.T, address, topic string) {

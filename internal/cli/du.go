@@ -114,7 +114,7 @@ func (a *diagnoseCommands) printBucketUsage(b *health.BucketUsage) error {
 		fmt.Fprintf(a.out, "No auditor has set a deadline for %s of the deleted data yet.\n", bytesText(n))
 	}
 	if n := b.Deleted.UnmeasuredObjects; n > 0 {
-		fmt.Fprintf(a.out, "The size of the deleted data is uncertain, because no auditor has measured %s of it.\n", countOf(n, "object"))
+		fmt.Fprintf(a.out, "The deleted data includes %s whose size is estimated.\n", countOf(n, "object"))
 	}
 	if b.RecordsMeasured.IsZero() {
 		fmt.Fprintln(a.out, "Metadata omits the recovery journal and other records until an auditor has measured them.")
@@ -127,9 +127,9 @@ func removalText(d *health.DeletedUsage) string {
 		return ""
 	}
 	if !d.OverdueSince.IsZero() {
-		return ", overdue since " + d.OverdueSince.Format(time.RFC3339)
+		return ", overdue since " + roundUp(d.OverdueSince).Format(time.RFC3339)
 	}
-	return ", leaves the bucket by " + d.LeavesBy.Add(time.Second-1).Format(time.RFC3339)
+	return ", leaves the bucket by " + roundUp(d.LeavesBy).Format(time.RFC3339)
 }
 
 func dollarsText(dollars float64) string {

@@ -193,7 +193,7 @@ func erasedText(e *client.Erased) string {
 	if e.ReceiptRows+e.Superseded == 0 {
 		work = "completes it"
 	}
-	return fmt.Sprintf("%s is pending. A running auditor %s by %s.\nSee strandline receipts show %s", text, work, e.Deadline.UTC().Format(time.RFC3339), e.Receipt)
+	return fmt.Sprintf("%s is pending. A running auditor %s by %s.\nSee strandline receipts show %s", text, work, roundUp(e.Deadline).UTC().Format(time.RFC3339), e.Receipt)
 }
 
 func missingRowsText(e *client.Erased) string {

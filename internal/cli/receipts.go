@@ -124,6 +124,9 @@ func (a *deleteCommands) printReceiptLines(all []client.Receipt) error {
 	return nil
 }
 
+// roundUp keeps a deadline an upper bound when it is shown in whole seconds, as the console does.
+func roundUp(t time.Time) time.Time { return t.Add(time.Second - 1).Truncate(time.Second) }
+
 func receiptState(r *client.Receipt) string {
 	state := r.State
 	if r.Overdue {
@@ -153,7 +156,7 @@ func (a *deleteCommands) printReceiptTable(all []client.Receipt) error {
 		if r.Reference != "" {
 			reference = printable.Name(r.Reference)
 		}
-		lines = append(lines, []string{r.ID, reference, r.Kind, receiptRows(r), receiptState(r), r.Deadline.Format(time.RFC3339)})
+		lines = append(lines, []string{r.ID, reference, r.Kind, receiptRows(r), receiptState(r), roundUp(r.Deadline).Format(time.RFC3339)})
 	}
 	return table(a.out, lines)
 }
@@ -192,13 +195,13 @@ func receiptFields(r *client.Receipt) (lines [][]string) {
 	if r.Unchecked > 0 {
 		add("Unchecked", countOf(r.Unchecked, "row")+" could not be read or parsed at the time of the request, and may match")
 	}
-	addTime("Deadline", r.Deadline)
+	addTime("Deadline", roundUp(r.Deadline))
 	add("State", receiptState(r))
 	for _, reason := range r.Reasons {
 		add("Reason", reason.Code+": "+reason.Detail)
 	}
 	addTime("Checked at", r.CheckedAt)
-	addTime("Completed at", r.CompletedAt)
+	addTime("Completed at", roundUp(r.CompletedAt))
 	add("Buckets", strings.Join(r.Buckets, ", "))
 	for _, caveat := range r.Caveats {
 		add("Caveat", caveat)

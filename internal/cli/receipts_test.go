@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/harness/browsertest"
@@ -42,6 +43,7 @@ func TestReceiptsOfPurges(t *testing.T) {
 			if !strings.Contains(done.out, r.ID) || r.Rows != rows || r.RowsEstimated || showReceipt(t, r.ID, where...).Reference != reference {
 				t.Errorf("%s printed %q, and has the receipt %+v; want %d rows", command, done.out, r, rows)
 			}
+			run("receipts show "+reference).want(t, exitOK, r.Deadline.Add(time.Second-1).Format(time.RFC3339))
 			if name == "direct" && r.RequestedBy != journal.LocalUser() {
 				t.Errorf("%s was requested by %q", command, r.RequestedBy)
 			}

@@ -1895,6 +1895,7 @@ components:
             partial: {type: boolean, description: Only the first 1000 refs were counted.}
             estimated: {type: boolean, description: A partly trimmed row range was prorated.}
             last_write: {type: string, format: date-time, description: When the last uploaded row arrived.}
+            erased_rows: {type: integer, description: How many of its rows were erased. Absent if there are none or the count is unavailable.}
             retention: {$ref: "#/components/schemas/RetentionRule"}
             cursors: {type: array, items: {$ref: "#/components/schemas/Cursor"}}
     Topic:

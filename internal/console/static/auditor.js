@@ -108,7 +108,7 @@ function slowConsumers(status) {
 // A purge helps only while a rewrite is not due yet, and no purge is about to bring it forward.
 function deadRows({ dead, dead_removal: removal, markers, receipts }) {
   const purging = markers.purge?.standing > 0 || receipts?.pending > 0;
-  return [`${bytes(dead.bytes)} of deleted data remains in ${count(dead.objects, "object")}. `, removalText(removal ?? {}),
+  return [`${bytes(dead.bytes)} of deleted data remains in ${count(dead.objects, "object")} awaiting a rewrite. `, removalText(removal ?? {}),
     removal?.waiting_objects > 0 && !purging && [" For a stream that is already deleted, ", command("rm STREAM --purge"), " skips the wait."]];
 }
 

@@ -36,7 +36,7 @@ export function patch(target, ...children) {
     else if (old.isEqualNode(next)) return;
     else if (!old.tagName || old.tagName !== next.tagName) old.replaceWith(next);
     else {
-      for (const name of old.getAttributeNames()) if (!next.hasAttribute(name)) old.removeAttribute(name);
+      for (const name of old.getAttributeNames()) if (!next.hasAttribute(name) && name !== "open") old.removeAttribute(name); // a fold stays open
       for (const { name, value } of next.attributes) old.setAttribute(name, value);
       patch(old, ...next.childNodes);
     }

@@ -74,6 +74,29 @@ async function readRows(api, { stream: name, topic, filter }, { from, after, bef
   return { ...page, rows: page.rows.slice(-size) };
 }
 
+// Returns those of a stream's positions that a read no longer returns. Each read starts at one of them, so it skips long gaps.
+export async function findMissing(api, stream, positions) {
+  const missing = [];
+  for (let left = positions.toSorted((a, b) => (precedes(a, b) ? -1 : 1)); left.length; ) {
+    const size = Math.min(PAGE, left.length), { rows } = await readPage(api, { stream }, { from: left[0] }, position, size);
+    const isCovered = (pos) => rows.length < size || !precedes(rows.at(-1), pos);
+    missing.push(...left.filter((pos) => isCovered(pos) && !rows.includes(pos)));
+    left = left.filter((pos) => !isCovered(pos));
+  }
+  return missing;
+}
+
+// Reports whether a download's range starts after its end. The server reads that as an empty range.
+export function isReversed({ from, to, from_offset: firstOffset, lastOffset, since, until }) {
+  if (firstOffset && lastOffset) return BigInt(firstOffset) > BigInt(lastOffset);
+  if (since && until) return [since, until].every((time) => /^\d{4}-\d\d-\d\d([ T][\d:.]+)?Z?$/.test(time)) && utc(since) > utc(until);
+  if (!from || !to) return false;
+  const [first, last] = [from, to].map((text) => text.replace(/^e(\d+)\.t\d+/, "$1"));
+  return first.includes(".") === last.includes(".") && precedes(last, first);
+}
+
+const utc = (time) => Date.parse(`${time.replace(" ", "T").replace(/Z$/, "")}${time.length > 10 ? "Z" : ""}`);
+
 // Returns a range as NDJSON, or throws if any of its rows could be missing. open is as for readPage.
 // The range has the parameters of a read, or lastOffset as its end, which the server does not know.
 export async function readRange(api, name, { lastOffset, ...range }, progress) {

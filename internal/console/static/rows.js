@@ -3,7 +3,7 @@ import { button, card, field, filterField, form, h, navigate, note, patch, warni
 import { entry, recordHeadings } from "./entry.js";
 import { describeFilter, MAX_SEARCH, NO_SEVERITY, serverFilter, severityField, streamFilter } from "./filters.js";
 import { bytes, contains, count, number, position, sentence } from "./format.js";
-import { missingRows, PAGE, placeOf, precedes, readPage, readRange, rowSize, rowsPath } from "./rowreads.js";
+import { findMissing, isReversed, missingRows, PAGE, placeOf, precedes, readPage, readRange, rowSize, rowsPath } from "./rowreads.js";
 
 const TAIL_ROWS = 200;
 const TAIL_BYTES = 32 << 20;
@@ -16,6 +16,7 @@ const READ_ERRORS = {
 const OPEN_TRANSACTION = "The read stopped at an open Kafka transaction. Later records appear once it commits or aborts.";
 
 const endOf = (s) => position(s.unpublished ?? s.last);
+const erasedIn = (s) => s?.details.erased_rows ?? 0;
 
 // Returns what a reader must know about a result of readPage.
 export const readWarnings = ({ gaps, open }) => [...gaps.map(sentence), open && OPEN_TRANSACTION].filter(Boolean);
@@ -47,6 +48,7 @@ export class RowList {
   // Adds newer rows, and drops the oldest beyond a limit. The others stay expanded and focused.
   add(entries, limit) {
     this.#atLoad = this.#streams;
+    this.#noteErasures(entries);
     this.element.prepend(...entries.map((e) => e.element).reverse());
     this.entries.push(...entries);
     for (const old of this.entries.splice(0, this.entries.length - limit)) old.element.remove();
@@ -55,6 +57,7 @@ export class RowList {
 
   // Adds rows at the bottom.
   append(entries) {
+    this.#noteErasures(entries);
     this.element.append(...entries.map((e) => e.element));
     this.entries.push(...entries);
     this.filter();
@@ -67,21 +70,43 @@ export class RowList {
     return `offsets ${first.offset} to ${last.offset}, newest first${unused > 0 ? `; ${count(unused, "offset")} compacted, aborted or skipped` : ""}`;
   }
 
-  // Compares the page with a new listing of its streams.
-  sync(streams) {
-    const listed = new Map(streams.map((s) => [s.stream, s]));
-    // A row can be newer than the listing, so only a stream that was listed before counts as removed.
-    const isDeleted = ({ stream, pos }) => (listed.has(stream) ? precedes(pos, position(listed.get(stream).live_from)) : this.#streams?.has(stream));
-    // The entries of deleted rows remain, so that paging continues from the same place.
-    for (const e of this.live.filter(isDeleted)) {
+  #noteErasures(entries) {
+    for (const e of entries) e.erasedBefore = erasedIn(this.#streams?.get(e.stream));
+  }
+
+  // The entries of deleted rows remain, so that paging continues from the same place.
+  #remove(entries) {
+    for (const e of entries) {
       e.deleted = true;
       e.element.remove();
     }
+  }
+
+  // A listing only counts a stream's erased rows, so the page's rows are read again when that count changes.
+  async #removeErased(api, s, previous) {
+    const unchecked = this.live.filter((e) => e.stream === s.stream && e.erasedBefore !== erasedIn(s) && !precedes(position(s.last), e.pos));
+    const missing = new Set(await findMissing(api, s.stream, unchecked.map((e) => e.pos)));
+    this.#remove(unchecked.filter((e) => missing.has(e.pos)));
+    // The next sync checks them once more, because another server can learn of an erasure later.
+    for (const e of unchecked) e.erasedBefore = erasedIn(previous);
+  }
+
+  // Compares the page with a new listing of its streams.
+  async sync(api, streams) {
+    const listed = new Map(streams.map((s) => [s.stream, s]));
+    // A row can be newer than the listing, so only a stream that was listed before counts as removed.
+    const isDeleted = ({ stream, pos }) => (listed.has(stream) ? precedes(pos, position(listed.get(stream).live_from)) : this.#streams?.has(stream));
+    this.#remove(this.live.filter(isDeleted));
+    const previous = this.#streams;
     this.#streams = listed;
     this.#atLoad ??= listed;
     const ends = streams.map(endOf).join();
     if (!this.entries.length && ends !== this.#retriedAt && this.reload?.()) this.#retriedAt = ends;
     this.filter();
+    for (const s of streams.filter(erasedIn)) {
+      await this.#removeErased(api, s, previous?.get(s.stream));
+      this.filter();
+    }
   }
 
   get #hasGrown() {
@@ -163,6 +188,11 @@ function downloader(page, list, stream) {
       ...placeOf(values.first, { position: "from", time: "since", offset: records && "from_offset" }),
       ...placeOf(values.last, { position: "to", time: "until", offset: records && "lastOffset" }),
     };
+    if (isReversed(range)) {
+      cancel.hidden = true;
+      report(h("span", { class: "error" }, `The range starts at ${values.first.trim()}, after its end at ${values.last.trim()}. Swap the two values.`));
+      return;
+    }
     try {
       cancel.hidden = false;
       report("Downloading…");

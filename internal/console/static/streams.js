@@ -108,7 +108,7 @@ async function summary(page, lags, readers, list) {
   const { name } = page.params;
   const [status, [s]] = await Promise.all([statusFor(page), page.api.streams({ prefix: name, limit: 1 })]);
   const exists = s?.stream === name;
-  list.sync(exists ? [s] : []);
+  await list.sync(page.api, exists ? [s] : []);
   if (!exists) {
     readers.parentElement.hidden = true;
     return [];

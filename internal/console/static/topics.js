@@ -174,8 +174,8 @@ function topicBody(page, t, latest) {
   const figures = h("div", { class: "region" }, summary(t, t)); // they stay if a writer without a successor fails the listing
   const refresh = async () => {
     const streams = await streamsOf(page.api, streamPrefix(t), t.topic);
-    list.sync(streams.filter((s) => shown.has(s.stream)));
     patch(figures, summary(t, latest(), streams));
+    await list.sync(page.api, streams.filter((s) => shown.has(s.stream)));
   };
   return [t.partitions > WINDOW ? page.pollSlowly(refresh, []) : page.poll(refresh, []), figures,
     tabs("topic", page.params, ["Records", "Partitions", "Consumers", "Settings"]), content];

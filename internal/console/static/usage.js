@@ -20,9 +20,10 @@ const figures = (size) => [number(size.streams), qualified(number(size.rows), si
 
 function removal({ deleted }) {
   return [
+    "Deleted rows awaiting a rewrite, and whole objects awaiting deletion.",
     removalText(deleted),
     deleted.unscheduled_bytes && `${bytes(deleted.unscheduled_bytes)} has no deadline yet.`,
-    deleted.unmeasured_objects && `No auditor has measured ${count(deleted.unmeasured_objects, "object")}.`,
+    deleted.unmeasured_objects && `The size of ${count(deleted.unmeasured_objects, "object")} is estimated.`,
   ].filter(Boolean).map((text) => [text, " "]);
 }
 
@@ -32,7 +33,7 @@ function bucketCard(bucket) {
     live: "Rows that can be read.",
     deleted: removal(bucket),
     second_copies: "Slots that are already compacted, or copied to further buckets.",
-    metadata: bucket.records_measured ? "Footers and the recovery journal." : "Footers. No auditor has measured the recovery journal yet.",
+    metadata: bucket.records_measured ? "Footers and the recovery journal." : "Footers. The size of the recovery journal is not known yet.",
   };
   return card(`In the bucket: ${bytes(bucket.total.bytes)}, ${cost(bucket.total)} a month`,
     svg("svg", { class: "strip", "aria-hidden": "true" }, svg("rect", { class: "track", y: 4, height: 16, width: "100%" }),

@@ -47,6 +47,8 @@ type Details struct {
 	Shard   segment.Shard `json:"shard"` // in the newest epoch
 	// LastWrite is the arrival time of the last uploaded row.
 	LastWrite time.Time `json:"last_write,omitzero"`
+	// ErasedRows is set only by CountErased.
+	ErasedRows uint64 `json:"erased_rows,omitempty"`
 	// RulePrefix and RuleAge are the stream's retention rule. RuleAge is 0 if it has none.
 	RulePrefix string        `json:"-"`
 	RuleAge    time.Duration `json:"-"`
@@ -168,4 +170,17 @@ func (d *Describer) lastWrite(ctx context.Context, s *catalog.Stream, refreshed 
 		err = d.m.addNewSlots(ctx, c, times)
 	}
 	return times.timeOf(s.Last.Seq), err
+}
+
+// CountErased returns how many of a stream's rows were erased, or 0 if it cannot tell. Call it after Describe.
+func (d *Describer) CountErased(ctx context.Context, stream string) (rows uint64) {
+	for i := range d.epochs {
+		top := &d.epochs[i]
+		erased, err := d.m.erasures.Of(ctx, segment.Chain{Epoch: top.Epoch, Shard: segment.ShardOf(stream, top.Shards)}, stream)
+		if err != nil {
+			return 0
+		}
+		rows += erased.Count()
+	}
+	return rows
 }
