@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/journal"
+	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -23,11 +23,11 @@ const purgedName = journal.PurgedName
 // eraseFromCatalog removes the names from events and burned keys, which would otherwise age out.
 // No job can derive such a key again, and the sweep finds an upload that arrives late.
 func (f *finished) eraseFromCatalog(ctx context.Context) error {
-	topics, err := topic.LoadPrefix(ctx, f.Catalog)
+	prefixOf, err := streamops.TopicPrefixes(ctx, f.Catalog)
 	if err != nil {
 		return err
 	}
-	r := newRedactor(slices.Sorted(maps.Keys(f.streams)), topics)
+	r := newRedactor(slices.Sorted(maps.Keys(f.streams)), prefixOf)
 	var b catalog.ForgetBatch
 	err = f.eachIntent(ctx, segment.ObjPrefix, func(in *catalog.Intent) {
 		if in.State == catalog.IntentBurned && r.text(in.Key) != in.Key {
@@ -78,13 +78,13 @@ func (f *finished) redactedEvents(ctx context.Context, r *redactor) (changed []c
 type redactor struct {
 	names        []string // sorted
 	replacements map[string]string
-	topics       topic.Prefix
+	prefixOf     func(topic string) string
 	// prefixes has the event of each prefix's latest purge. Later events are about new streams.
 	prefixes map[string]int64
 }
 
-func newRedactor(sortedNames []string, topics topic.Prefix) *redactor {
-	r := &redactor{names: sortedNames, topics: topics, replacements: map[string]string{}, prefixes: map[string]int64{}}
+func newRedactor(sortedNames []string, prefixOf func(topic string) string) *redactor {
+	r := &redactor{names: sortedNames, prefixOf: prefixOf, replacements: map[string]string{}, prefixes: map[string]int64{}}
 	for _, name := range sortedNames {
 		r.replacements[segment.StreamPrefix(name)] = segment.ObjPrefix + purgedName + "/"
 		r.replacements[strconv.Quote(name)] = purgedName
@@ -97,7 +97,7 @@ func newRedactor(sortedNames []string, topics topic.Prefix) *redactor {
 func (r *redactor) learnPrefix(e catalog.AuditRow) {
 	prefix := e.Subject
 	if e.Kind == journal.TopicDeleteKind {
-		prefix = r.topics.Streams(e.Subject)
+		prefix = r.prefixOf(e.Subject)
 	} else if !journal.PurgesPrefix(e) {
 		return
 	}
@@ -126,7 +126,7 @@ func (r *redactor) text(text string) string {
 
 func (r *redactor) event(e catalog.AuditRow) catalog.AuditRow {
 	e = journal.EraseName(e, func(name string) bool { return r.covers(name, e.Seq) })
-	e = journal.EraseTopicName(e, func(name string) bool { return e.Seq <= r.prefixes[r.topics.Streams(name)] })
+	e = journal.EraseTopicName(e, func(name string) bool { return e.Seq <= r.prefixes[r.prefixOf(name)] })
 	e.Subject, e.Detail = r.text(e.Subject), r.text(e.Detail)
 	return e
 }

@@ -154,7 +154,9 @@ func joinByReceipt(all []ListedDelete) []ListedDelete {
 			continue
 		}
 		later := &joined[at]
-		if d.Kind == eventDeletePrefix && d.NameErased && later.NameErased && d.Streams != nil && later.Streams != nil {
+		// A repeated request shares the receipt too, and has counted the same streams.
+		sameRequest := d.Kind == eventDeletePrefix && later.Time.Sub(d.Time) <= sameRequestTime
+		if sameRequest && d.NameErased && later.NameErased && d.Streams != nil && later.Streams != nil {
 			*later.Streams += *d.Streams
 			continue
 		}

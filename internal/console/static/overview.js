@@ -103,8 +103,8 @@ function figures(status, ingest, pending) {
       rate ? `${scope}, last ${duration(rate.seconds)}` : "Measuring…", ingest.chart("rows/s")),
     tile("Not yet in the bucket", known ? qualified(count(waiting, "row"), { partial: !all }) : "–",
       all ? "All shards" : known ? `Unknown for ${count(current.length - known, "shard")}` : "Shown by a writer's console", known > 0 && pending.chart("rows")),
-    tile("Deleted rows awaiting a rewrite", bytes(dead.bytes),
-      dead.objects ? removalText(status.dead_removal ?? {}) : "Storage also counts objects that only await deletion"),
+    tile("Awaiting a rewrite", bytes(dead.bytes),
+      dead.objects ? ["Deleted data. ", removalText(status.dead_removal ?? {})] : "No deleted rows await a rewrite"),
   ];
 }
 

@@ -19,6 +19,12 @@ func mayHavePartitions(streams map[string]catalog.Stream) bool {
 	return false
 }
 
+// TopicPrefixes returns a function that gives the prefix of a topic's streams.
+func TopicPrefixes(ctx context.Context, cat catalog.Catalog) (func(name string) string, error) {
+	prefix, err := topic.LoadPrefix(ctx, cat)
+	return prefix.Streams, err
+}
+
 // ExcludePartitions removes the partitions of existing topics from streams that are about to be
 // forgotten, because their offsets continue from their last position. After an error, forget none.
 func ExcludePartitions(ctx context.Context, cat catalog.Catalog, streams map[string]catalog.Stream) error {
