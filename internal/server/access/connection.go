@@ -21,4 +21,4 @@ func (t *Tokens) Connect(token, from string, revoked func()) (stop func(), expir
 }
 
 // Lists reports whether the file has a token, even an expired one. It counts and logs nothing.
-func (t *Tokens) Lists(token string) bool { return find(*t.set.Load(), token) != nil }
+func (t *Tokens) Lists(token string) bool { return t.lookup(token) != nil }

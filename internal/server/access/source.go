@@ -49,7 +49,7 @@ func (s *Source) Token(context.Context) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("client token: %w", err)
 	}
-	if s.seen != nil && os.SameFile(info, s.seen) && info.ModTime().Equal(s.seen.ModTime()) && info.Size() == s.seen.Size() {
+	if sameVersion(s.seen, info) {
 		return s.token, nil
 	}
 	token, err := readToken(s.file)

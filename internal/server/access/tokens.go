@@ -24,10 +24,11 @@ type Tokens struct {
 	set   atomic.Pointer[[]Entry]
 	stats stats
 
-	// Only the watcher's one call at a time touches these.
-	text   []byte // the file that was last looked at, sound or not
-	broken error  // why it is not in force; nil: it is
-	said   time.Time
+	loading sync.Mutex // guards this group, and is taken before mu
+	preview preview
+	text    []byte // the file that was last looked at, sound or not
+	broken  error  // why it is not in force; nil: it is
+	said    time.Time
 
 	mu       sync.Mutex
 	sessions map[*session]struct{} // answers under way, each ended when its token is revoked
@@ -86,6 +87,12 @@ func (t *Tokens) Close() error { return t.watch.Close() }
 // reload loads a changed file. Whatever else is wrong with a readable file, a token that has no valid
 // line in it stops working. A file that cannot be read shows no removal, and changes nothing.
 func (t *Tokens) reload() {
+	t.loading.Lock()
+	defer t.loading.Unlock()
+	t.reloadLocked()
+}
+
+func (t *Tokens) reloadLocked() {
 	text, readErr := readFile(t.path)
 	if readErr != nil && text == nil {
 		t.complain("the token file cannot be read, so the previous tokens stay valid; restore the file", readErr, nil)
@@ -178,7 +185,7 @@ func (t *Tokens) decide(scope string, headers []string) (verdict, *Entry) {
 }
 
 func (t *Tokens) decideToken(scope, token string) (verdict, *Entry) {
-	e := find(*t.set.Load(), token)
+	e := t.lookup(token)
 	switch {
 	case e == nil:
 		return unknown, nil
