@@ -6,6 +6,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/dbsession"
 	"github.com/strandline/strandline/internal/recovery/journal"
+	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/streams/erasure"
 )
 
@@ -94,8 +95,10 @@ func (s *Session) eventRow(o Outcome) catalog.AuditRow {
 // requester names the caller in events and receipts. It is empty for the work of a server itself.
 func (s *Session) requester() string {
 	switch token := s.token.Load(); {
+	case token != nil && s.reportsOperator():
+		return erasure.TokenPrefix + token.Name() + " for " + journal.LocalUserPrefix + loggedName(s.caller.LocalUser)
 	case token != nil:
-		return "token " + token.Name()
+		return erasure.TokenPrefix + token.Name()
 	case s.IsPrincipal():
 		return loggedName(s.caller.Principal.Name)
 	case s.caller.LocalUser != "":
@@ -104,4 +107,14 @@ func (s *Session) requester() string {
 		return loggedName(s.caller.Address) + erasure.Unauthenticated
 	}
 	return s.opts.LocalUser
+}
+
+// reportsOperator reports whether a command's local user is recorded after its token's name. A limited
+// token is recorded alone, because it finds its own receipts and deletes by that text.
+func (s *Session) reportsOperator() bool {
+	if s.caller.LocalUser == "" {
+		return false
+	}
+	rights, err := s.Rights(access.AnyScope)
+	return err == nil && !rights.Limited()
 }

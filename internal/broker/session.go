@@ -31,7 +31,7 @@ type Caller struct {
 	Forwarding Forwarding
 	// OnBehalfOf names the original caller of an append that a writer forwards with its own token.
 	OnBehalfOf string
-	// LocalUser is the account that a command reports for itself. It counts only without a token.
+	// LocalUser is the account that a command reports for itself. Nothing verifies it; see requester.
 	LocalUser string
 	// Address is the client's host. It names a caller that has none of the above.
 	Address string

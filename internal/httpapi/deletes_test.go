@@ -163,6 +163,23 @@ func TestForwardedDeletesNameTheClient(t *testing.T) {
 	}
 }
 
+func TestLocalUserIsRecordedAfterTheToken(t *testing.T) {
+	x := newReceiptTeams(t)
+	request := "DELETE " + x.appendRows("b/s", 1, 1) + "?purge=true&reference=T-1"
+	x.want(200, "root", request, "", LocalUserHeader, "ann@desk")
+	if got := x.deletes("root", ""); len(got) != 1 || !strings.Contains(got[0], " token root for local user ann@desk T-1") {
+		t.Errorf("the deletes are %q", got)
+	}
+	x.want(200, "root", request, "", LocalUserHeader, "ann@laptop")
+	if ids := x.receiptIDs("root", ""); len(ids) != 1 {
+		t.Errorf("a retry from another machine has left the receipts %q, want one", ids)
+	}
+	x.want(200, "a", "DELETE "+x.appendRows("a/s", 1, 1)+"?purge=true", "", LocalUserHeader, "bob@desk")
+	if ids := x.receiptIDs("a", ""); len(ids) != 1 {
+		t.Errorf("a limited token finds the receipts %q, want its own", ids)
+	}
+}
+
 func TestPurgeRetriedFromAnotherAddressKeepsItsReceipt(t *testing.T) {
 	t.Parallel()
 	x := &teams{t: t}

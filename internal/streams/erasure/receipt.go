@@ -31,6 +31,8 @@ const (
 
 	// Unauthenticated follows the address of a caller that has no name.
 	Unauthenticated = " (no authentication)"
+	// TokenPrefix precedes the name of a token, which has no spaces. The operator's name may follow.
+	TokenPrefix = "token "
 )
 
 // Kind is the request that a receipt is for.
@@ -136,6 +138,10 @@ func (r *Receipt) repeatKey() string {
 	caller := r.RequestedBy
 	if strings.HasSuffix(caller, Unauthenticated) { // a retry can come from another address
 		caller = ""
+	}
+	if rest, ok := strings.CutPrefix(caller, TokenPrefix); ok { // or from another machine with the same token
+		name, _, _ := strings.Cut(rest, " ")
+		caller = TokenPrefix + name
 	}
 	return fmt.Sprintf("%s%016x%016x", repeatKeys, r.Selection, SelectionOf(string(r.Kind), r.Reference, caller))
 }
