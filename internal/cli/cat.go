@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"os"
 	"strings"
 	"syscall"
 
@@ -176,7 +175,7 @@ func (a *rowCommands) printRows(doing string, r *readFlags, rows iter.Seq2[broke
 	verbatim := out.verbatim()
 	var lastStream string
 	var printed int64
-	pipe, _ := a.out.(*os.File)
+	pipe := fileOf(a.out)
 	for row, err := range rows {
 		if err != nil {
 			return last, n, fmt.Errorf("%s: %w", doing, firstOf(r.explainOutdated(err, lastStream, &last), out.flush()))

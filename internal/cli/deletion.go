@@ -47,9 +47,8 @@ func (d deletion) run(ctx context.Context, via *route) error {
 			return cause
 		}
 		// Such a writer is healthy, so not even --force takes its shards.
-		refusesToken := broker.IsAny(cause, direct.ErrNeedsToken, client.ErrForbidden)
-		if refusesToken && !d.dryRun {
-			return broker.RefuseDelete(elsewhere.Shard, fmt.Sprintf("its writer at %s refused the request: %v", elsewhere.Owner, cause))
+		if direct.RefusesToken(cause) && !d.dryRun {
+			return fmt.Errorf("nothing was deleted from shard %d: %w", elsewhere.Shard, refusedBy(elsewhere.Owner, cause))
 		}
 		via.Session.NoteUnreachable(elsewhere.Owner, cause)
 	}

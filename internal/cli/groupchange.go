@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/cli/direct"
 	"github.com/strandline/strandline/internal/node"
 )
 
@@ -130,7 +131,7 @@ func (a *kafkaCommands) withCoordinator(ctx context.Context, tg target, name str
 		if err != nil {
 			return err
 		}
-		var unasked error
+		var unasked, refusal error
 		tried := map[string]bool{"": true}
 		for _, o := range append([]broker.Origin{via.Session.Origin(ctx, name)}, others...) {
 			if o.Leased && !tried[o.Owner] {
@@ -139,10 +140,13 @@ func (a *kafkaCommands) withCoordinator(ctx context.Context, tg target, name str
 					return err
 				}
 				tried[o.Owner], unasked = true, fmt.Errorf("cannot query the writer at %s: %w", o.Owner, err)
+				if direct.RefusesToken(err) {
+					refusal = refusedBy(o.Owner, err)
+				}
 			}
 		}
 		if err = f.on(via.Local()); problemCode(err) == "unpublished-rows" {
-			return errors.Join(err, unasked)
+			return firstOf(refusal, errors.Join(err, unasked))
 		}
 		return err
 	})

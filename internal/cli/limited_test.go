@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -157,11 +158,20 @@ func TestDirectCommandsDoNotNarrowToALimitedTokenSilently(t *testing.T) {
 		as("root", args).wantNot(t, "warning")
 	}
 	for _, token := range []string{"team", "janitor"} {
-		as(token, "rm --prefix org/ --yes").want(t, exitFailed, "forbidden")
+		for _, args := range []string{"rm --prefix org/ --yes", "rm org/other", "trim org/other 2", "cursors reset org/other c --to end"} {
+			r := as(token, args)
+			if r.want(t, exitFailed, "forbidden"); strings.Contains(r.err, "unpublished") {
+				t.Errorf("%s blames unpublished rows: %s", args, r.err)
+			}
+		}
 	}
 	as("root", "rm --prefix org/ --dry-run").want(t, exitOK, "2 streams")
 	as("team", "rm --prefix org/team/ --yes").want(t, exitOK, "1 stream")
 	as("root", "rm --prefix org/ --yes").want(t, exitOK, "1 stream")
+	events := as("root", "events")
+	if events.want(t, exitOK, "by token root for "+journal.LocalUser(), "by token team"); strings.Contains(events.out, "token team for") {
+		t.Errorf("a limited token must be recorded alone, to find its own deletes:\n%s", events.out)
+	}
 }
 
 func TestKeyFieldNamesTheStreamsThatWereRefused(t *testing.T) {

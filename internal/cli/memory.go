@@ -49,7 +49,7 @@ func applyMemoryFlag(flags *pflag.FlagSet) {
 }
 
 // ownsProcess is false in tests, which run many commands in one process.
-func (a *app) ownsProcess() bool { return a.out == os.Stdout }
+func (a *app) ownsProcess() bool { return fileOf(a.out) == os.Stdout }
 
 // paceCollector returns ballast for a server to keep alive. In a shared process it returns none,
 // because the runtime would have to clear used memory for each server.

@@ -20,6 +20,9 @@ import (
 )
 
 func isTerminal(w any) bool {
+	if out, ok := w.(*checkedOutput); ok {
+		w = out.to
+	}
 	f, ok := w.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }

@@ -2,8 +2,13 @@ package cli
 
 import (
 	"errors"
+	"net/http"
+	"net/url"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/postgres"
@@ -31,6 +36,35 @@ func TestCatalogSchemaThroughPgBouncer(t *testing.T) {
 	cli(t, "", "status", "--dir", dir, "--catalog", direct+"&search_path=other", "--catalog-schema", "logs").want(t, exitOK, "search_path")
 	cli(t, "", "topology", "set", "--shards", "2", "--dry-run", "--dir", dir, "--catalog", direct+"&search_path=other", "--catalog-schema", "logs").want(t, exitOK, "search_path")
 	cli(t, "", "cat", "Orders", "--dir", dir, "--catalog-schema", "logs").want(t, exitUsage, "--catalog-schema")
+}
+
+func TestReaderWithAReadOnlyRole(t *testing.T) {
+	t.Parallel()
+	server, dir := pgserver.Start(t, pgserver.Options{NoSync: true}), t.TempDir()
+	up := startUp(t, dir, "--catalog", server.DSN(), "--shards", "1")
+	cli(t, "a\n", "append", "wf/1", "--ack", "shared", "--server", up.url).want(t, exitOK)
+	conn, err := pgx.Connect(t.Context(), server.DSN())
+	stopOnError(t, err)
+	_, err = conn.Exec(t.Context(), `CREATE ROLE reader LOGIN PASSWORD 'secret';
+		GRANT USAGE ON SCHEMA strandline TO reader; GRANT SELECT ON ALL TABLES IN SCHEMA strandline TO reader`)
+	stopOnError(t, errors.Join(err, conn.Close(t.Context())))
+	dsn, err := url.Parse(server.DSN())
+	stopOnError(t, err)
+	dsn.User = url.UserPassword("reader", "secret")
+	reader := start(t, "reader", "--catalog", dsn.String(), "--store", "standard=file://"+filepath.Join(dir, "bucket"))
+	at := func(args string) result { return cli(t, "", with(strings.Fields(args), "--server", reader.url)...) }
+
+	at("consume --prefix wf/ --name c").wantRows(t, "wf/1 a", false)
+	at("consume --prefix wf/ --name c").wantRows(t, "", false)
+	up.end(t)
+	at("cat wf/1").wantRows(t, "a", false)
+	at("cat --prefix wf/").wantRows(t, "wf/1 a", false)
+	code, text := get(t, http.MethodPost, reader.url+"/v1/prefix-cursors/c/pull?prefix=wf/&member=m", "")
+	if code != http.StatusServiceUnavailable || !strings.Contains(text, "no writer") {
+		t.Errorf("a pull without a writer got %d %s", code, text)
+	}
+	r := cli(t, "", "consume", "--prefix", "wf/", "--name", "d", "--catalog", dsn.String(), "--store", "standard=file://"+filepath.Join(dir, "bucket"))
+	t.Log(r)
 }
 
 func TestWrongCatalogSchemaIsNamed(t *testing.T) {

@@ -47,8 +47,9 @@ func TestProductionGuide(t *testing.T) {
 	if pages := distinctMatches(`\]\(([^)#]+)`, steps); len(pages) > 1 {
 		t.Errorf("the steps may need one other page, but link to %v", pages)
 	}
-	if commands := distinctMatches("(?m)(?:^|[ `])strandline ((?:backup )?[a-z]+)", steps); len(commands) > 6 {
-		t.Errorf("the steps may use six commands, but have %v", commands)
+	required := regexp.MustCompile(`(?s)\n### Optional: .*?\n#`).ReplaceAllString(steps, "\n#")
+	if lines := regexp.MustCompile("(?m)(?:^|[ `])strandline [a-z].*").FindAllString(required, -1); len(lines) > 6 {
+		t.Errorf("the required steps may have six command lines, but have %q", lines)
 	}
 	installed(t, "curl")
 	g := &productionGuide{t: t, dir: t.TempDir(), unused: distinctMatches("(?s)```[a-z]+\n(.*?)```", steps)}
@@ -154,8 +155,10 @@ func (g *productionGuide) prepareDatabase() {
 
 func (g *productionGuide) prepareBuckets() {
 	s := realstore.Own(g.t, realstore.KindMinio, false)
-	bucket := func() string { return "minio://" + s.Endpoint + "/" + s.NewBucket(g.t) + "?tls=false" }
-	g.places = append(g.places, "s3://bucket/prefix?region=eu-central-1", bucket(), "s3://vault/prod", "'"+bucket()+"'")
+	bucket := func() string {
+		return "s3://" + s.NewBucket(g.t) + "/prefix?region=us-east-1&endpoint=http://" + s.Endpoint + "&path-style=true"
+	}
+	g.places = append(g.places, "s3://bucket/prefix?region=eu-central-1", bucket(), "s3://vault/prod?region=eu-central-1", bucket())
 	g.env = append(g.env, "AWS_ACCESS_KEY_ID="+s.AccessKey, "AWS_SECRET_ACCESS_KEY="+s.SecretKey, "AWS_EC2_METADATA_DISABLED=true")
 }
 
@@ -205,6 +208,10 @@ func (g *productionGuide) startServers() string {
 func (g *productionGuide) connectClients(writers string) {
 	t := g.t
 	if out := g.run(g.block("curl")); !strings.Contains(out, `"payload":"hello"`) {
+		t.Errorf("the writer did not return the row: %s", out)
+	}
+	fromReader := strings.NewReplacer(g.places...).Replace("strandline cat greetings --token-from app.token --server https://reader-0:8420")
+	if out := g.run(fromReader); out != "hello\n" {
 		t.Errorf("the reader did not return the row: %s", out)
 	}
 	token, ca := strings.TrimSpace(contentOf(t, filepath.Join(g.dir, "app.token"))), filepath.Join(g.dir, "ca.crt")

@@ -38,11 +38,12 @@ func (a *serverCommands) readerCommand() *cobra.Command {
 	r := &readerFlags{}
 	cmd := &cobra.Command{
 		Use:   "reader",
-		Short: "Run a stateless, read-only HTTP server",
+		Short: "Run a stateless HTTP server for reads",
 		Long: "Serves rows, stream listings, status and explain from the catalog and bucket. Any number of readers can run, and none " +
 			"needs a local disk. If a writer may have local rows, a read asks it for them, or fails. Reads continue if one bucket of a replicated set is" +
 			" unreachable.\n\n" +
-			"Appends, trims, deletes and consumer requests return 421 with the owner's address, or 501.",
+			"A reader needs only read access to the catalog and bucket. It passes requests for prefix cursors to a writer, which stores their changes. " +
+			"Appends, trims, deletes and other consumer requests return 421 with the owner's address, or 501.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.reader(cmd.Context(), r) },
 	}

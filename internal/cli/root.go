@@ -51,6 +51,8 @@ type app struct {
 
 // run executes one command line and returns the exit code of design 05.
 func run(ctx context.Context, args []string, s streams) int {
+	out := &checkedOutput{to: s.out}
+	s.out = out
 	a := &app{streams: s, args: args}
 	root := a.root()
 	root.SetArgs(args)
@@ -58,7 +60,7 @@ func run(ctx context.Context, args []string, s streams) int {
 	root.SetOut(s.out)
 	root.SetErr(s.err)
 	cmd, err := root.ExecuteContextC(ctx)
-	err = a.explainDefaultServer(interrupted(ctx, err))
+	err = firstOf(a.explainDefaultServer(interrupted(ctx, err)), out.check(ctx))
 	if err == nil {
 		return exitOK
 	}

@@ -132,11 +132,19 @@ func (a *rowCommands) withStreamOwner(ctx context.Context, tg target, stream str
 			return cause
 		}
 		err := f.on(via.Local())
-		if errors.Is(err, client.ErrUnpublished) {
-			return fmt.Errorf("%w; cannot query the writer at %s: %s", err, o.Owner, cause.Error())
+		if !errors.Is(err, client.ErrUnpublished) {
+			return err
 		}
-		return err
+		if direct.RefusesToken(cause) {
+			return refusedBy(o.Owner, cause)
+		}
+		return fmt.Errorf("%w; cannot query the writer at %s: %s", err, o.Owner, cause.Error())
 	})
+}
+
+// refusedBy replaces an error about unpublished rows, if only the token keeps a command from their writer.
+func refusedBy(writer string, cause error) error {
+	return fmt.Errorf("the writer at %s refused the request: %w", writer, cause)
 }
 
 // typed reports whether a flag is on the command line. A setting that is shared with other

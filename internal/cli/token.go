@@ -193,15 +193,25 @@ func (a *configureCommands) issueToken(cmd *cobra.Command, files tokenFiles, ent
 	if err := a.completeTokenFiles(cmd, &files); err != nil {
 		return err
 	}
-	if err := files.store(cmd.Context(), entry, token); err != nil {
+	deliver := func() error { return a.printToken(files, entry, token) }
+	if err := files.store(cmd.Context(), entry, token, deliver); err != nil {
 		return err
 	}
 	if files.out != "" {
-		token = ""
 		fmt.Fprintf(a.err, "Saved the token %s in %s.\n", entry.Name, printable.Name(files.out))
 	}
 	if files.addTo != "" {
 		fmt.Fprintf(a.err, "Added the entry of %s to %s. Every server needs that file.\n", entry.Name, printable.Name(files.addTo))
+	} else if configured := a.configuredTokenFile(); configured != "" {
+		fmt.Fprintf(a.err, "The entry of %s was not added to %s, so the token does not work yet. Add the printed entry, or use --add-to.\n", entry.Name, printable.Name(configured))
+	}
+	return nil
+}
+
+// printToken prints what has no file.
+func (a *configureCommands) printToken(files tokenFiles, entry access.Entry, token string) error {
+	if files.out != "" {
+		token = ""
 	}
 	if a.json {
 		return json.NewEncoder(a.jsonOut()).Encode(struct {
@@ -210,11 +220,16 @@ func (a *configureCommands) issueToken(cmd *cobra.Command, files tokenFiles, ent
 			access.Quota
 		}{token, entry.Line(), entry.Quota})
 	}
+	var text string
 	if token != "" {
-		fmt.Fprintln(a.out, token)
+		text += token + "\n"
 	}
 	if files.addTo == "" {
-		fmt.Fprintln(a.out, entry.Line())
+		text += entry.Line() + "\n"
 	}
-	return nil
+	if text == "" {
+		return nil
+	}
+	_, err := io.WriteString(a.out, text)
+	return err
 }

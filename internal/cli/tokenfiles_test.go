@@ -109,8 +109,11 @@ func TestTokenNewLosesNoLineOrSecret(t *testing.T) {
 	newToken(t, "x", "--add-to", filepath.Join(dir, "no", "tokens"), "--out", unused).want(t, exitFailed, "directory")
 	newToken(t, "x", "--add-to", unused, "--out", unused).want(t, exitUsage, "--out")
 	newToken(t, "x", "--add-to", file, "--out", "").want(t, exitUsage, "--out")
-	if r := newToken(t, "x", "--config", config); strings.Count(r.out, "\n") != 2 {
-		t.Errorf("without --out, both lines must be printed: %+v", r)
+	if r := newToken(t, "x", "--config", config); strings.Count(r.out, "\n") != 2 || !strings.Contains(r.err, "not added to "+file) {
+		t.Errorf("without --out, both lines and a notice must be printed: %+v", r)
+	}
+	if r := newToken(t, "0", "--add-to", file); r.code != exitFailed || r.out != "" {
+		t.Errorf("a name that is in use must print no token: %+v", r)
 	}
 	if _, err := os.Stat(unused); err == nil || contentOf(t, file) != entries || contentOf(t, first) != secret {
 		t.Error("a command that failed or only prints has changed a file")

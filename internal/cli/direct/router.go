@@ -72,7 +72,7 @@ func (r *Router) Admin(ctx context.Context, owner string, f func(*client.Client)
 	return !errors.Is(err, client.ErrForbidden) && !errors.Is(err, client.ErrUnreachable), err
 }
 
-// asLocalUser lets a writer without authentication record the same name as the command itself would.
+// asLocalUser lets a writer record the same name as the command itself would.
 type asLocalUser struct{ http.RoundTripper }
 
 func (u asLocalUser) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -83,6 +83,9 @@ func (u asLocalUser) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // ErrNeedsToken means that a writer responds, but refuses the command's token.
 var ErrNeedsToken = errors.New("it requires a token")
+
+// RefusesToken reports whether a writer that Admin could not use is healthy, and only needs another token.
+func RefusesToken(cause error) bool { return broker.IsAny(cause, ErrNeedsToken, client.ErrForbidden) }
 
 // probe checks that a writer responds in time and accepts the token. After a crash, a server of
 // another deployment may be listening at its address. With the read scope, it also reports a limited token.

@@ -24,7 +24,8 @@ const (
 // AddEntry adds a line to a token file, which it creates if necessary. It replaces the file
 // atomically, in UTF-8 with LF, and keeps its other lines, mode and owner. Concurrent calls lose no line.
 // It refuses a file that a server would not start with. After an error, the file is unchanged.
-func AddEntry(ctx context.Context, path string, e Entry) error {
+// It calls deliver once it has accepted the entry, and adds the entry only if that succeeds.
+func AddEntry(ctx context.Context, path string, e Entry, deliver func() error) error {
 	path, err := resolveLinks(path)
 	if err != nil {
 		return err
@@ -44,6 +45,9 @@ func AddEntry(ctx context.Context, path string, e Entry) error {
 	}
 	if text, err = withEntry(text, e); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
+	}
+	if err := deliver(); err != nil {
+		return err
 	}
 	if err := replaceFile(path, text); err != nil {
 		return fmt.Errorf("replace %s: %w", path, err)
