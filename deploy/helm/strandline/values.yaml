@@ -19,7 +19,7 @@ catalogFailover: ""
 # Further keys of the settings file (docs/reference/settings.md). A change restarts the pods.
 # Keys under writer, reader or auditor apply to that role only.
 settings:
-  # 7 pods, 2 more during a rollout and 3 mirrors use at most 84 of PostgreSQL's default 100 connections.
+  # 7 pods, 3 of them writers, and 2 more during a rollout use at most 96 of PostgreSQL's default 100 connections.
   catalog-max-conns: 8
   drain-delay: 10s
   reader:
