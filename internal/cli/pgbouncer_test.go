@@ -63,8 +63,8 @@ func TestReaderWithAReadOnlyRole(t *testing.T) {
 	if code != http.StatusServiceUnavailable || !strings.Contains(text, "no writer") {
 		t.Errorf("a pull without a writer got %d %s", code, text)
 	}
-	r := cli(t, "", "consume", "--prefix", "wf/", "--name", "d", "--catalog", dsn.String(), "--store", "standard=file://"+filepath.Join(dir, "bucket"))
-	t.Log(r)
+	cli(t, "", "consume", "--prefix", "wf/", "--name", "d", "--catalog", dsn.String(), "--store", "standard=file://"+filepath.Join(dir, "bucket")).
+		want(t, exitFailed, "GRANT")
 }
 
 func TestWrongCatalogSchemaIsNamed(t *testing.T) {
