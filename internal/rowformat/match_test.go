@@ -179,6 +179,7 @@ func FuzzMatchTexts(f *testing.F) {
 func FuzzMatchField(f *testing.F) {
 	f.Add("1200", `1.20e3`)
 	f.Add("-0", `0.000`)
+	f.Add("0", `0e999990440090440`)
 	f.Add("0.05", `5E-2`)
 	f.Add("1e25", `10000000000000000000000000`)
 	f.Add("x", `"\u0078"`)

@@ -188,12 +188,10 @@ func appendDecimal(dst, number []byte) []byte {
 		return append(dst, number...)
 	}
 	mantissa, exponent := number, int64(0)
+	var hugeExponent error
 	if at := bytes.IndexAny(number, "eE"); at >= 0 {
-		var err error
-		if exponent, err = strconv.ParseInt(string(number[at+1:]), 10, 48); err != nil {
-			return append(dst, number...) // such an exponent matches only as it is written
-		}
 		mantissa = number[:at]
+		exponent, hugeExponent = strconv.ParseInt(string(number[at+1:]), 10, 48)
 	}
 	start := len(dst)
 	if mantissa[0] == '-' {
@@ -214,6 +212,9 @@ func appendDecimal(dst, number []byte) []byte {
 	}
 	if len(dst) == firstDigit {
 		return append(dst[:start], '0')
+	}
+	if hugeExponent != nil {
+		return append(dst[:start], number...) // it matches only as it is written
 	}
 	for dst[len(dst)-1] == '0' {
 		dst = dst[:len(dst)-1]
