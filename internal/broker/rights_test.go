@@ -90,6 +90,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 			return sitetest.ErrOf(s.Erase(ctx, Erase{Stream: other, Positions: []string{"1"}}))
 		}},
 		"Receipts":     {TakesPrefix, "view read admin", func(s *Session) error { return sitetest.ErrOf(s.Receipts(ctx, ReceiptQuery{})) }},
+		"Deletes":      {TakesPrefix, access.View, func(s *Session) error { return sitetest.ErrOf(s.Deletes(ctx, DeletesQuery{})) }},
 		"Flush":        {TakesPrefix, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.Flush(ctx, FlushScope{})) }},
 		"ReadPrefix":   {TakesPrefix, access.View, func(s *Session) error { return firstErr(s.ReadPrefix(ctx, PrefixRead{})) }},
 		"ResumePrefix": {TakesPrefix, access.View, func(s *Session) error { return firstErr(s.ResumePrefix(ctx, nil, segment.Chain{}, 1, 1)) }},
@@ -111,6 +112,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"RemoveConsumer": {SpansStreams, access.Admin, func(s *Session) error { return s.RemoveConsumer(ctx, ref, "c") }},
 		"Status":         {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.Status(ctx, StatusQuery{})) }},
 		"LimitedCallers": {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.LimitedCallers()) }},
+		"Requests":       {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.Requests(ctx)) }},
 		"OwnEntry":       {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.OwnEntry()) }},
 		"OwnShards":      {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.OwnShards()) }},
 		"Explain":        {SpansStreams, access.View, func(s *Session) error { return sitetest.ErrOf(s.Explain(ctx, Question{})) }},
@@ -127,7 +129,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 	// These are checks, or route a request that an operation then checks.
 	helpers := []string{
 		"AwaitFinal", "CheckChange", "CheckStream", "RecordChange", "RecordEvents", "Recording", "RefuseLimited", "Renew", "WithAllRows", "WithAllRowsOf", // for topics and groups
-		"NewReceipt", "ReferToWriter", "WithReceipt", // for purges
+		"EraseTopicFromEvents", "NewReceipt", "ReferToWriter", "WithReceipt", // for purges
 		"Authorize", "AuthorizeCursor", "AuthorizePrefixCursor", "AuthorizeStream", "Rights", "Account", "AdmitRead", "AdmitProduce",
 		"Allow", "AllowIdempotence", "AllowUsers", "Grant", "IsPrincipal", "RequireACL", "RulesChanged",
 		"CheckChainLosses", "Deliver", "DeliverToWriter", "Forwards", "Incomplete", "NoteUnreachable", "Origin", "Outdated", "Owner", "ShardOrigin", "StoppedAtTransaction",
