@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -25,12 +24,11 @@ func (o *checkedOutput) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// check returns an error if a command that has succeeded has lost output. A signal is how a
-// server ends, which must not fail because its terminal had gone away.
-func (o *checkedOutput) check(ctx context.Context) error {
+// check returns an error if a command that has succeeded has lost output.
+func (o *checkedOutput) check() error {
 	failed := o.failed.Load()
 	switch {
-	case failed == nil, ctx.Err() != nil:
+	case failed == nil:
 		return nil
 	case errors.Is(*failed, syscall.EPIPE):
 		return &exitError{code: exitBrokenPipe}

@@ -60,7 +60,11 @@ func run(ctx context.Context, args []string, s streams) int {
 	root.SetOut(s.out)
 	root.SetErr(s.err)
 	cmd, err := root.ExecuteContextC(ctx)
-	err = firstOf(a.explainDefaultServer(interrupted(ctx, err)), out.check(ctx))
+	err = a.explainDefaultServer(interrupted(ctx, err))
+	// A signal is how a server ends, which must not fail because its terminal had gone away.
+	if ctx.Err() == nil {
+		err = firstOf(err, out.check())
+	}
 	if err == nil {
 		return exitOK
 	}
