@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -22,7 +23,8 @@ type salvageTopics struct {
 	cat      catalog.Catalog // nil if the salvage has none
 	classes  objstore.Classes
 	prefix   topic.PrefixCache
-	outcomes *txn.Outcomes // nil until it is needed
+	outcomes *txn.Outcomes  // nil until it is needed
+	erasures *erasure.Cache // likewise
 }
 
 // committed reports whether a frame belongs to no Kafka transaction, or to one whose commit is proven.
@@ -101,7 +103,11 @@ func (t *salvageTopics) cleanedSince(ctx context.Context, name, stream string, f
 
 // firstWithGap returns the key of the first ref that has a gap from a position on, or that cannot be read.
 // A ref's codec does not tell, because its chunk can also have earlier gaps and imported holes.
+// The gaps of erased rows do not count, since they are no sign of compaction.
 func (t *salvageTopics) firstWithGap(ctx context.Context, refs []catalog.Ref, from segment.Pos) (key string, _ error) {
+	if t.erasures == nil {
+		t.erasures = erasure.NewCache(t.cat)
+	}
 	for i := range refs {
 		ref := &refs[i]
 		if !ref.Codec.HasGaps() {
@@ -114,14 +120,27 @@ func (t *salvageTopics) firstWithGap(ctx context.Context, refs []catalog.Ref, fr
 		if ref.Epoch == from.Epoch {
 			first = max(first, from.Seq)
 		}
+		erased, err := t.erasures.OfRef(ctx, ref)
+		if err != nil {
+			return "", err
+		}
 		skipRow := func(segment.Row) bool { return true }
-		stopAtGap := func(segment.Gap) bool { found = true; return false }
-		err := slotread.EachFrame(ctx, t.classes, ref, first, ref.Last, slotread.RowsIn(first, ref.Last, skipRow, stopAtGap))
+		stopAtGap := func(g segment.Gap) bool { found = !onlyErased(&g, erased); return !found }
+		err = slotread.EachFrame(ctx, t.classes, ref, first, ref.Last, slotread.RowsIn(first, ref.Last, skipRow, stopAtGap))
 		if err != nil || found {
 			return ref.Key, err
 		}
 	}
 	return "", nil
+}
+
+// onlyErased reports whether all rows of a gap were erased.
+func onlyErased(g *segment.Gap, erased erasure.Seqs) bool {
+	var rows uint64
+	for first, last, ok := erased.Next(g.First); ok && first <= g.Last; first, last, ok = erased.Next(last + 1) {
+		rows += uint64(min(last, g.Last)-first) + 1
+	}
+	return rows >= g.Rows
 }
 
 // keyedRows returns the rows that have a key. A compacted topic accepts no others.
