@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
@@ -42,6 +43,24 @@ func TestSalvageIgnoresGapsBeforeTheTakeover(t *testing.T) {
 		w, q := x.strandPairsOf(w, "a=1")
 		x.Must(setConfig(t, w.Session, topic.PolicyConfig, "delete"))
 		w.publishPairs("b=1")
+		time.Sleep(time.Hour)
+		x.Audit()
+		if refs := x.refsOf(orders0Stream); len(refs) != 1 || !refs[0].Codec.HasGaps() {
+			t.Fatalf("the refs are %+v, want one with gaps", refs)
+		}
+		result, err := localtier.SalvageWith(t.Context(), q, localtier.SalvageOptions{Catalog: x.Cat, Classes: x.Classes, Shards: 1, DryRun: true})
+		if err != nil || result.Rows != 1 {
+			t.Errorf("salvage returned %+v, %v", result, err)
+		}
+	})
+}
+
+func TestSalvageTakesNoErasureForCleaning(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		w, q := x.strandPairs("a=1")
+		x.Must(setConfig(t, w.Session, topic.PolicyConfig, "delete"))
+		w.publishPairs("b=secret", "c=1")
+		w.mustErase(t, containing("secret", broker.Erase{Topic: "orders"}))
 		time.Sleep(time.Hour)
 		x.Audit()
 		if refs := x.refsOf(orders0Stream); len(refs) != 1 || !refs[0].Codec.HasGaps() {
