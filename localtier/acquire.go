@@ -20,6 +20,9 @@ func (s *shardLog) acquire(ctx context.Context, before catalog.ChainRow) error {
 	}
 	// A crash from here on leaves an empty directory, which never resumes: the next
 	// start takes another term and comes by here again.
+	if err := s.partitions.TakeLanes(ctx, s.shards, s.term); err != nil {
+		return err
+	}
 	if before.Owner != uuid.Nil {
 		if row, err = s.takeOver(ctx, row, false); err != nil {
 			return err

@@ -133,6 +133,9 @@ func (s *shardLog) goOn(ctx context.Context, row catalog.ChainRow, absorbed segm
 	case !complete:
 		return s.letGo(ctx, row)
 	}
+	if err := s.partitions.TakeLanes(ctx, s.shards, s.term); err != nil {
+		return err
+	}
 	if err := s.mirrorMark.Take(ctx, true); err != nil {
 		return err
 	}

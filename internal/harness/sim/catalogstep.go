@@ -88,17 +88,11 @@ func (p *process) verb(ctx context.Context, v verbs.Verb, do func(context.Contex
 		if err = do(context.WithoutCancel(ctx)); err == nil && v.Name == "CommitRewrite" {
 			p.sim.committed(p, v.About[0].(catalog.Rewrite))
 		}
-		if err == nil && v.Name == "AcquireChain" {
-			p.sim.db.lanes.noteOwner(p, v.About[0].(catalog.Acquire).Chain)
-		}
 		err = p.confirm(ctx, v, err)
 	}
 	f := p.awaitResponse(ctx, c, delay)
 	switch f.kind {
 	case FaultNone:
-		if err == nil {
-			p.sim.db.lanes.noteAcknowledged(p, v)
-		}
 		return err
 	case FaultNoStandby:
 		if err != nil {

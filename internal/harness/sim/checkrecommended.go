@@ -18,23 +18,12 @@ const (
 	ruleUnattended Rule = "unattended" // nothing is reported that needs an operator
 )
 
-// promisesContinuity reports whether ruleNoSkip and ruleUnattended apply. Unless failovers
+// promisesContinuity reports whether ruleNoSkip, ruleNoFencing and ruleUnattended apply. Unless failovers
 // are declared lossless, docs/guarantees.md does not promise them once a writer and the primary have both failed.
 func (k *checker) promisesContinuity() bool { return k.sim.cfg.strict && !k.writerFailedWithPrimary() }
 
 func (k *checker) writerFailedWithPrimary() bool {
 	return !k.sim.cfg.lossless && k.sim.db.writerChangedAfterPromotion(k.rows)
-}
-
-// coordinatorFailedWithPrimary is writerFailedWithPrimary for one transactional ID, whose takeover ends later.
-func (k *checker) coordinatorFailedWithPrimary(id string) bool {
-	laneInterrupted := !k.sim.cfg.lossless && k.sim.db.lanes.wasInterrupted(id)
-	return laneInterrupted || k.writerFailedWithPrimary()
-}
-
-// promisesNoFencing reports whether ruleNoFencing applies to a transactional ID.
-func (k *checker) promisesNoFencing(id string) bool {
-	return k.sim.cfg.strict && !k.coordinatorFailedWithPrimary(id)
 }
 
 // offsetFollows checks a record that enters the history.
@@ -67,7 +56,7 @@ func (k *checker) epochsJustified(replaced bool) {
 			continue
 		}
 		bySuccessor := now.State == txn.Empty && m.inits[id] > m.initsDone[id]
-		if !bySuccessor && k.promisesNoFencing(id) {
+		if !bySuccessor && k.promisesContinuity() {
 			k.fencingJustified(was)
 		}
 	}
@@ -110,7 +99,7 @@ func (k *checker) outagesNotCounted(d *decision) {
 // refusalJustified checks the error of a request from the producer that had an ID when it arrived.
 func (k *checker) refusalJustified(t *transaction, what string, err error) {
 	fatal := errors.Is(err, txn.ErrFenced) || errors.Is(err, txn.ErrProducerID)
-	if fatal && k.promisesNoFencing(t.ID) && k.storedProducer(t.ID).Identity == t.Identity {
+	if fatal && k.promisesContinuity() && k.storedProducer(t.ID).Identity == t.Identity {
 		k.violated(ruleNoFencing, "%q of %s, which still has its epoch, got: %v", what, t.name, err)
 	}
 }

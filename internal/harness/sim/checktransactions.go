@@ -32,7 +32,7 @@ func (k *checker) decided(d *decision) {
 	switch t := m.latest[p.Identity]; {
 	case d.beginVanished && d.outcome.Hidden():
 	case p.Number != d.number || p.State != txn.CompleteCommit:
-		mayAbort := d.abortRequested || m.aborting[d.id] != 0 || k.coordinatorFailedWithPrimary(d.id)
+		mayAbort := d.abortRequested || m.aborting[d.id] != 0 || k.writerFailedWithPrimary()
 		if s.databaseNow().After(d.deadline) {
 			s.cover.hitLocked(s, "transaction timed out")
 		} else if !mayAbort && !k.excused(exemptEarlyAbort, s.back.behind) && !k.excusedByClock() {
@@ -87,7 +87,7 @@ func (k *checker) admits(t *transaction, what string, serve func() error) error 
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
 	switch {
-	case errors.Is(err, txn.ErrLost) && k.promisesNoFencing(t.ID): // also for a sender that was rightly fenced
+	case errors.Is(err, txn.ErrLost) && k.promisesContinuity(): // also for a sender that was rightly fenced
 		k.violated(ruleNoFencing, "no commit was lost, and %q of %s got: %v", what, t.name, err)
 	case err != nil && before.Identity == t.Identity:
 		k.refusalJustified(t, what, err)

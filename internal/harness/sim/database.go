@@ -28,7 +28,6 @@ type database struct {
 	promotedAt atomic.Pointer[map[segment.Chain]segment.Term]
 	// reopened means that a writer has started since then.
 	reopened atomic.Bool
-	lanes    laneTakeovers
 }
 
 func (d *database) Server() catalog.Server { return d }
@@ -70,7 +69,6 @@ func (s *Sim) promoteStandby() {
 	s.cover.hitLocked(s, "database promotion")
 	s.db.timeline.Add(1)
 	s.db.notePromotion()
-	s.db.View(func(v memory.View) { s.db.lanes.noteFailover(v, &s.check.txns.view.Lanes) })
 	standby := s.db.standby.Swap(nil)
 	if standby == nil {
 		s.newSession(s.cat.Snapshot())

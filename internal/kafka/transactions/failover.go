@@ -111,6 +111,14 @@ type watch struct {
 	trusted *lostcommits.Server
 }
 
+// watchSince starts the watch at this process's takeover, which may precede a failover that its first batch follows.
+func (l *lane) watchSince(t txn.Takeover) {
+	ownTerm := t.Epoch == l.loaded.Chain().Epoch && t.Term == l.loaded.Term()
+	if ownTerm {
+		l.watch = watch{l.loaded, t.Trusted}
+	}
+}
+
 // updateWatch follows a batch that the catalog has confirmed.
 func (b *batch) updateWatch() {
 	l := b.lane

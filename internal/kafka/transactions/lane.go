@@ -262,6 +262,7 @@ func (c *Coordinator) load(ctx context.Context, l *lane, log broker.Log) (*txn.U
 			k.vouched = false
 		}
 		l.loaded = log
+		l.watchSince(u.Head.Takeover)
 	}
 	// SQLite's session does not show that a backup was restored while this process was stopped.
 	firstLoad, alreadyJumped, inUse := l.head.Next == 0, u.Changed(), u.Head.IDs > 0

@@ -81,8 +81,8 @@ func (c *Coordinator) writeCuts(ctx context.Context) {
 	})
 }
 
-// resume loads the lanes that this process has taken, if they are in use. That completes
-// their takeover, so a lane that fails does not hold up the others.
+// resume loads the lanes that this process has taken, if they are in use.
+// A lane that fails does not hold up the others.
 func (c *Coordinator) resume(ctx context.Context, resumed *[txn.Lanes]broker.Log) (err error) {
 	var heads *txn.Heads
 	var failures error

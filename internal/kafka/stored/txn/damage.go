@@ -17,7 +17,7 @@ func (d *Damage) Err() error { return cmp.Or(d[:]...) }
 
 // addHead blames all lanes for a key that belongs to none, because it may have displaced a head from the page.
 func (d *Damage) addHead(key string) {
-	if l, ok := LaneOfHead(key); ok {
+	if l, ok := laneOfHead(key); ok {
 		d[l] = unreadable(key)
 		return
 	}

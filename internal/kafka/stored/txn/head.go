@@ -44,8 +44,8 @@ func (n Number) Lane() Lane { return Lane(n % Lanes) }
 // Shard returns the shard whose owner coordinates the lane.
 func (l Lane) Shard(shards uint32) segment.Shard { return segment.Shard(uint32(l) % shards) }
 
-// LaneOfHead returns the lane whose head has a key.
-func LaneOfHead(key string) (Lane, bool) {
+// laneOfHead returns the lane whose head has a key.
+func laneOfHead(key string) (Lane, bool) {
 	if !strings.HasPrefix(key, HeadKeys) {
 		return 0, false
 	}
@@ -119,6 +119,8 @@ type Head struct {
 	LossPossible bool `json:"promoted,omitempty"`
 	// Intact lists earlier sessions that began after that change, and whose end lost nothing.
 	Intact []catalog.Session `json:"intact,omitempty"`
+	// Takeover is the latest one that found the lane free of doubt.
+	Takeover Takeover `json:"takeover,omitzero"`
 
 	// Released proves that no request has been acknowledged since it was set, so no failover can have lost one.
 	Released bool `json:"released,omitempty"`
