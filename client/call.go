@@ -93,6 +93,11 @@ func (c *Client) attempt(ctx context.Context, q *call, base string) (*answer, er
 		defer cut()
 		return nil, attemptError(ctx, err)
 	}
+	if err := c.checkDeployment(req, resp, base); err != nil {
+		defer cut()
+		_ = resp.Body.Close() // only the header matters
+		return nil, err
+	}
 	c.reached.Store(true)
 	if !failsOver(resp.Header) {
 		unwatch()
@@ -160,6 +165,7 @@ func (c *Client) request(ctx context.Context, q *call, base string) (*http.Reque
 		req.Header[name] = v
 	}
 	req.Header.Set(endMarkerHeader, "true")
+	c.nameDeployment(req, base)
 	if proxyCanChange(q.path) {
 		req.Header.Set(pathHeader, q.path)
 	}

@@ -116,6 +116,7 @@ type Client struct {
 	warnedOpen       atomic.Bool
 	warnedNoSeverity atomic.Bool
 
+	deployment atomic.Pointer[string] // as a configured server last named it
 	forwarding forwarding
 	atRisk     appendsAtRisk
 	unreported atomic.Pointer[lastAppend] // a loss; see takeLoss

@@ -47,7 +47,7 @@ func (s *service) newRemote() (*httpapi.Remote, error) {
 	}
 	return &httpapi.Remote{
 		Transport: relayTransport(*own, &s.flags.listen), Own: httpapi.Identity{Transport: peerTransport(*own), Token: own.token},
-		EffectiveAck: s.effectiveAck,
+		EffectiveAck: s.effectiveAck, Deployment: s.tier.Deployment,
 	}, nil
 }
 

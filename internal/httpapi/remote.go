@@ -65,8 +65,8 @@ type Remote struct {
 	// EffectiveAck is that of this writer, which the owner is assumed to share. It only selects
 	// time limits, and may be nil.
 	EffectiveAck func(localtier.Ack) localtier.Ack
-	// Deployment, if set, makes reads refuse the response of a server of another one. After a
-	// crash, such a server may be listening at the owner's address.
+	// Deployment, if set, makes a server of another one refuse the request. After a crash, such
+	// a server may be listening at the owner's address.
 	Deployment segment.UUID
 }
 
@@ -214,6 +214,9 @@ func (p *Remote) send(ctx context.Context, owner string, c peerCall) (*http.Resp
 		}
 	}
 	req.Header.Set(forwardHeader, forwardDone)
+	if p.Deployment != (segment.UUID{}) {
+		req.Header.Set(DeploymentHeader, p.Deployment.String())
+	}
 	if path, _, _ := strings.Cut(c.target, "?"); strings.Contains(path, "%") {
 		req.Header.Set(pathHeader, path)
 	}
@@ -240,8 +243,9 @@ func (p *Remote) send(ctx context.Context, owner string, c peerCall) (*http.Resp
 		}
 		return nil, &broker.UnreachableError{Owner: owner, Cause: err, Sent: connected.Load()}
 	}
-	if theirs := resp.Header.Get(DeploymentHeader); theirs != "" && p.Deployment != (segment.UUID{}) && theirs != p.Deployment.String() {
-		return nil, &broker.UnreachableError{Owner: owner, Cause: errors.Join(errOtherDeployment, resp.Body.Close())}
+	if wanted, theirs := req.Header.Get(DeploymentHeader), resp.Header.Get(DeploymentHeader); wanted != "" && theirs != "" && theirs != wanted {
+		mayBeApplied := c.method != http.MethodGet && resp.StatusCode != http.StatusMisdirectedRequest
+		return nil, &broker.UnreachableError{Owner: owner, Cause: errors.Join(errOtherDeployment, resp.Body.Close()), Sent: mayBeApplied}
 	}
 	if resp.StatusCode == http.StatusMisdirectedRequest {
 		_, _ = readResponse(owner, resp) // only frees the connection

@@ -201,11 +201,7 @@ func (s *server) around(r route) http.Handler {
 	if s.Guard != nil && r.Scope != ScopeOpen {
 		h = s.Guard(r.Scope, h)
 	}
-	if r.String() == "GET /v1/shards" {
-		h = s.namingDeployment(h)
-	} else if r.Method == http.MethodGet {
-		h = s.namingDeploymentToPeers(h)
-	}
+	h = s.inOwnDeployment(h)
 	if s.Wrap != nil {
 		h = s.Wrap(r.String(), h)
 	}
