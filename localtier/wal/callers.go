@@ -82,11 +82,16 @@ func (c *callers) patience() time.Duration {
 	return 2 * time.Duration(c.latency.Load())
 }
 
+// fillsGroups reports whether so many callers keep each of the logs busy.
+func fillsGroups(callers int64, logs int) bool {
+	return callers > int64(manyCallers+callersPerLog*logs)
+}
+
 // expect returns how many queued callers the next round waits for, or 0.
 func (c *callers) expect(now time.Time, logs int) int64 {
 	// The lower peak leaves out a caller that came only once.
 	expected := min(c.peaks[0], c.peaks[1])
-	couldGain := leastCallers <= expected && expected <= int64(manyCallers+callersPerLog*logs)
+	couldGain := leastCallers <= expected && !fillsGroups(expected, logs)
 	wasIdle := now.Sub(c.lastRound) > 4*c.patience()
 	switch {
 	case !couldGain, wasIdle, now.Before(c.pausedUntil):

@@ -21,8 +21,8 @@ const (
 	fileTime = 30 * time.Microsecond
 	// maxLanes bounds the queues that a writer takes from the kernel.
 	maxLanes = 32
-	// With crowdedLogs in rounds or waiting, the work per file limits the rate. Fewer rounds at once
-	// then put more frames into each sync.
+	// With crowdedLogs in rounds or waiting, or with many callers, the CPU time limits the rate.
+	// Fewer rounds at once then put more frames into each sync.
 	crowdedLogs = 24
 )
 
@@ -167,7 +167,7 @@ func (rs *Rounds) pass(ln *lane, latency time.Duration) {
 // takeLane returns nil if enough rounds are running. The caller holds mu.
 func (rs *Rounds) takeLane() *lane {
 	lanes := rs.lanes
-	if rs.active >= crowdedLogs {
+	if rs.active >= crowdedLogs || fillsGroups(rs.callers.present.Load(), rs.active) {
 		lanes = max(lanes/4, 1)
 	}
 	limit := int(time.Duration(lanes) * max(rs.latency, slowDisk) / slowDisk)

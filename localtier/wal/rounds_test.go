@@ -256,3 +256,23 @@ func TestManyBusyLogsRunOneRoundAtATime(t *testing.T) {
 		}
 	})
 }
+
+func TestManyCallersShareOneRoundAtATime(t *testing.T) {
+	for callers, wantSyncs := range map[int]int{16: 1, 64: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			logs := openHeldLogsWith(t, wal.NewRounds(4), 2)
+			logs[0].queue(t)
+			for range callers {
+				if _, err := logs[0].AppendWith(t.Context(), batch("row"), wal.AppendOptions{Awaited: true}); err != nil {
+					t.Fatal(err)
+				}
+			}
+			logs[1].queue(t)
+			logs[1].wantSyncs(t, wantSyncs)
+			logs[0].release()
+			logs[1].wantSyncs(t, 1)
+			logs[0].release()
+			logs[1].release()
+		})
+	}
+}
