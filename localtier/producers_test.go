@@ -347,12 +347,21 @@ func TestProducersAgainstModel(t *testing.T) {
 	a := w.open("a", func(o *Options) { o.Config.WAL.FS = disk; o.Now = clock.now; o.Config.AckAfterLease = true })
 	s := a.shards[0]
 	const producers, appends, rollbacks = 16, 60, 4
+	// Each failure has appends that wait for it, so the producers cannot finish before the last one.
+	const appendsPerFailure = appends / (rollbacks + 1)
+	diskFull := make([]chan struct{}, rollbacks)
+	for i := range diskFull {
+		diskFull[i] = make(chan struct{})
+	}
 	var wg sync.WaitGroup
 	for i := range producers {
 		wg.Go(func() {
 			rng := rand.New(rand.NewPCG(uint64(i), 9))
 			id, stream := fmt.Sprint("p", i), fmt.Sprint("s", i%4)
 			for n := range uint64(appends) {
+				if n > 0 && n%appendsPerFailure == 0 {
+					<-diskFull[n/appendsPerFailure-1]
+				}
 				row := fmt.Sprint(id, "/", n)
 				res := untilAnswered(t, a, rng, Producer{id, n}, stream, row)
 				if rng.IntN(4) == 0 {
@@ -381,6 +390,7 @@ func TestProducersAgainstModel(t *testing.T) {
 			continue
 		}
 		disk.SetFree(0)
+		close(diskFull[n-1])
 		eventually(t, s, "a write is taken back", func() bool {
 			clock.advance(2 * stallPause) // one who heard of the last failure late may have stalled all again
 			return s.wal.Metrics().Rollbacks >= n || !running()
