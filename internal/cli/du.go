@@ -16,7 +16,7 @@ func (a *diagnoseCommands) duCommand() *cobra.Command {
 		Use:   "du [PREFIX]",
 		Short: "Show stored bytes and the monthly cost of storage and requests",
 		Long: "Sums the uploaded rows of the streams that start with PREFIX, after compression, and lists the largest entries first. " +
-			"A / separates the levels of a name. A ~ marks a row count that is estimated after a trim, or includes records that compaction removed.\n\n" +
+			"A / separates the levels of a name. A ~ marks a row count that is estimated after a trim, or can include compacted records and skipped offsets.\n\n" +
 			"Without PREFIX, it also shows the rest of the bucket: deleted data that awaits removal, second copies and metadata. It then estimates the cost of the writers' and auditors' requests. " +
 			"A limited token sees only the live data of its own streams. All sizes come from the catalog.",
 		Args: cobra.MaximumNArgs(1),
@@ -62,7 +62,7 @@ func (a *diagnoseCommands) printStorageUsage(u *health.Usage) error {
 	}
 	fmt.Fprintln(a.out)
 	if u.Total.Estimated {
-		fmt.Fprintln(a.out, "A ~ marks a row count that is estimated after a trim, or includes records that compaction removed.")
+		fmt.Fprintln(a.out, "A ~ marks a row count that is estimated after a trim, or can include compacted records and skipped offsets.")
 	}
 	fmt.Fprintln(a.out, "Acknowledged rows are not counted until they are uploaded, by default within 10 seconds; see strandline status.")
 	switch {

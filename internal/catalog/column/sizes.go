@@ -19,7 +19,13 @@ const (
 	// A live ref has at least its last row.
 	refLiveRows = "CASE WHEN NOT " + refIsCut + " THEN r.rows WHEN " + refRowShare + " < 1 THEN 1 ELSE CAST(ROUND(" + refRowShare + ") AS bigint) END"
 	// The codecs from 4 on are those of segment.Codec.HasGaps.
-	refIsEstimated = "(r.codec >= 4 OR " + refIsCut + " AND r.rows < " + refSeqs + ")"
+	refHasGaps = "r.codec >= 4"
+	// r.rows includes holes. An undelete's have topic.LossGap offsets each, and the others are
+	// limited by the fact that a row takes at least one raw byte.
+	refRowsBesideLossGaps = "(" + refLiveRows + ") % 4294967296"
+	refRowsWithoutHoles   = "CASE WHEN NOT " + refHasGaps + " THEN " + refLiveRows +
+		" WHEN " + refRowsBesideLossGaps + " > r.raw THEN r.raw ELSE " + refRowsBesideLossGaps + " END"
+	refIsEstimated = "(" + refHasGaps + " OR " + refIsCut + " AND r.rows < " + refSeqs + ")"
 	sumLiveBytes   = "CAST(SUM(CASE WHEN " + refIsLive + " THEN " + refLiveBytes + " ELSE 0 END) AS bigint)"
 )
 
@@ -36,7 +42,7 @@ const AllLiveBytes = LiveBytes + " AND " + refIsStored
 const LiveObjects = "SELECT o.key, (" + LiveBytes + " AND r.object = o.id) FROM object o WHERE EXISTS (SELECT 1 FROM ref x WHERE x.object = o.id)"
 
 // StreamSizes selects up to $4 streams from $1 to before $2, without $3. ScanStreamSize reads its rows.
-const StreamSizes = "SELECT s.name, CAST(SUM(CASE WHEN " + refIsLive + " THEN " + refLiveRows + " ELSE 0 END) AS bigint), " + sumLiveBytes +
+const StreamSizes = "SELECT s.name, CAST(SUM(CASE WHEN " + refIsLive + " THEN " + refRowsWithoutHoles + " ELSE 0 END) AS bigint), " + sumLiveBytes +
 	", COUNT(CASE WHEN " + refIsEstimated + " AND " + refIsLive + ` THEN 1 END) > 0
  FROM (SELECT id, name, live_epoch, live_seq FROM stream WHERE name >= $1 AND name < $2 AND name <> $3 ORDER BY name LIMIT $4) s
  LEFT JOIN ref r ON r.stream = s.id AND ` + refIsStored + `

@@ -84,6 +84,7 @@ func Run(t *testing.T, open Open) {
 		{"FindStreams", testFindStreams},
 		{"LiveStreams", testLiveStreams},
 		{"Sizes", testSizes},
+		{"SizesWithHoles", testSizesWithHoles},
 		{"TeardownBatches", testTeardownBatches},
 		{"ForgetStreams", testForgetStreams},
 		{"TrimStreams", testTrimStreams},

@@ -8,6 +8,9 @@ import (
 	"github.com/strandline/strandline/catalog"
 )
 
+// lossGap is topic.LossGap, the length of the hole that an undelete leaves.
+const lossGap = 1 << 32
+
 // LiveBytes implements catalog.Sizer.
 func (c *Catalog) LiveBytes(ctx context.Context) (n int64, _ error) {
 	err := c.eachStoredRef(ctx, "LiveBytes", func(r *catalog.LiveRef) { n += liveBytes(r) })
@@ -74,7 +77,11 @@ func (t *tx) streamSize(s *streamRow) (catalog.StreamSize, error) {
 			continue
 		}
 		live, all := liveSeqs(&r)
-		size.Rows += max(1, int64(math.Round(float64(r.Rows)*live/all)))
+		rows := max(1, int64(math.Round(float64(r.Rows)*live/all)))
+		if r.Codec.HasGaps() {
+			rows = min(rows%lossGap, r.Raw)
+		}
+		size.Rows += rows
 		size.Bytes += liveBytes(&r)
 		prorated := live < all && float64(r.Rows) < all
 		size.Estimated = size.Estimated || prorated || r.Codec.HasGaps()

@@ -24,6 +24,7 @@ type PartitionStatus struct {
 	Leader     topic.Endpoint // its ID is NoLeader if there is none
 	Start, End int64
 	// Records is how many offsets in between were used, even by records that were compacted or aborted.
+	// It omits the gaps of undeletes, unless the topic is compacted.
 	Records int64
 	// SentBytes is as in PartitionSize, and Bytes is before compression. Unpublished means that they may
 	// lack acknowledged records.
@@ -73,7 +74,24 @@ func (s *Session) Partitions(ctx context.Context, name string, first, limit int)
 	}); err != nil {
 		return nil, err
 	}
-	return out, s.addSizes(ctx, prefix.Streams(name), out)
+	if err := s.addSizes(ctx, prefix.Streams(name), out); err != nil {
+		return nil, err
+	}
+	if rec.Configs.compacts() { // its count is an upper bound, which the sizes say nothing about
+		return out, nil
+	}
+	for i := range out {
+		out[i].omitUndeleteGaps()
+	}
+	return out, nil
+}
+
+// omitUndeleteGaps subtracts the offsets that undeletes skipped. The evidence for such a gap is that
+// the partition has too few bytes for that many records.
+func (p *PartitionStatus) omitUndeleteGaps() {
+	for p.Records >= topic.LossGap && p.Records > p.Bytes {
+		p.Records -= topic.LossGap
+	}
 }
 
 func (s *Session) addSizes(ctx context.Context, prefix string, partitions []PartitionStatus) error {

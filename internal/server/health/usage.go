@@ -117,7 +117,7 @@ func ReadUsage(ctx context.Context, cat catalog.Sizer, q UsageQuery, visible []s
 }
 
 func (u *Usage) addStream(s catalog.StreamSize, q UsageQuery, topics topic.Prefix) {
-	if s.Rows == 0 {
+	if s.Rows == 0 && s.Bytes == 0 { // a hole has bytes, but no rows
 		return
 	}
 	size := LiveUsage{Streams: 1, Rows: s.Rows, Estimated: s.Estimated, Stored: Stored{Bytes: s.Bytes}}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/streambatch"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -15,7 +16,7 @@ import (
 type Size struct {
 	Rows  int64 `json:"rows"`
 	Bytes int64 `json:"bytes"`
-	// Estimated means that Rows includes a prorated part of a ref, or cleaned rows.
+	// Estimated means that Rows includes a prorated part of a ref, or that it may include cleaned rows or holes.
 	Estimated bool `json:"estimated,omitempty"`
 }
 
@@ -26,9 +27,19 @@ func (s *Size) add(r *catalog.Ref, first, last segment.Seq) {
 	}
 	width := uint64(r.Last - r.First + 1)
 	share := float64(last-first+1) / float64(width)
-	s.Rows += max(1, int64(math.Round(share*float64(r.Rows))))
+	s.Rows += withoutHoles(r, max(1, int64(math.Round(share*float64(r.Rows)))))
 	s.Bytes += int64(math.Ceil(share * float64(r.Stored)))
 	s.Estimated = s.Estimated || share < 1 && r.Rows < width || r.Codec.HasGaps()
+}
+
+// withoutHoles corrects a count that is derived from r.Rows, which includes every offset of a hole.
+// An undelete's holes have a known length. Of any other, the catalog shows only that a row takes at
+// least one raw byte. catalog.Sizer counts in the same way.
+func withoutHoles(r *catalog.Ref, rows int64) int64 {
+	if !r.Codec.HasGaps() {
+		return rows
+	}
+	return min(rows%topic.LossGap, r.Raw)
 }
 
 // addPlan counts the live rows of a plan from a position on.

@@ -162,6 +162,7 @@ func (x *Measurement) count(ctx context.Context, b *Backlog, consumer Place) Lag
 		default:
 			lag.oldest = segment.Pos{Epoch: s.last.Epoch, Seq: s.last.Seq - segment.Seq(n-1)}
 		}
+		n = max(withoutHoles(s.ref, n), 1)
 		lag.Records, lag.Estimated = lag.Records+n, lag.Estimated || !exact || cleaned || hidden
 	}
 	published := lag.Records

@@ -131,7 +131,7 @@ func (m *Manager) publishedLag(ctx context.Context, id PrefixCursorID, row *cata
 func (l *chainLag) add(ref *catalog.Ref, next segment.Seq) {
 	first := max(ref.First, next)
 	unread := float64(ref.Last-first+1) / float64(ref.Last-ref.First+1)
-	l.rows += max(int64(float64(ref.Rows)*unread), 1)
+	l.rows += max(withoutHoles(ref, int64(float64(ref.Rows)*unread)), 1)
 	l.oldest = min(cmp.Or(l.oldest, first), first)
 	l.estimated = l.estimated || first != ref.First || ref.Codec.HasGaps()
 }
