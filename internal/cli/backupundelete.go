@@ -52,7 +52,7 @@ func (a *recoverCommands) backupUndeleteCommand() *cobra.Command {
 	fs.StringVar(&f.as, "as", "", "name of the copy, or with --prefix the new prefix (default: the original)")
 	fs.BoolVar(&f.includePurged, "include-purged", false, "also restore rows that the deployment has purged, or may have")
 	fs.StringVar(&f.bootstrap, "bootstrap-server", "", "with --topic, the deployment's Kafka address as HOST:PORT")
-	fs.StringVar(&f.properties, "command-config", "", "with --topic, a Kafka client properties file with bootstrap.servers and any TLS or SASL settings")
+	fs.StringVar(&f.properties, "command-config", "", "with --topic, a Kafka client properties file with TLS or SASL settings; --bootstrap-server overrides its bootstrap.servers")
 	f.snapshot.register(fs)
 	f.client.register(fs, "http://"+defaultHTTP, writersHelp)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error { return a.runUndelete(cmd, args[0], &f) }
@@ -111,17 +111,20 @@ func (f *undeleteFlags) kafkaTarget() (conn kafkaclient.Connection, err error) {
 	if f.bootstrap == "" && f.properties == "" {
 		return conn, usage("--topic needs the deployment's Kafka listener: set --bootstrap-server HOST:PORT, or --command-config FILE")
 	}
-	if f.properties != "" {
-		conn, err = loadClientProperties("--command-config", f.properties)
+	if f.bootstrap == "" {
+		return loadClientProperties("--command-config", f.properties)
 	}
-	if err != nil || f.bootstrap == "" {
-		return conn, err
-	}
-	given, err := kafkaclient.NewConnection(kafkaclient.Properties{"bootstrap.servers": f.bootstrap})
-	if err != nil {
+	address := kafkaclient.Properties{"bootstrap.servers": f.bootstrap}
+	if conn, err = kafkaclient.NewConnection(address); err != nil {
 		return conn, usage("--bootstrap-server %q: use HOST:PORT", f.bootstrap)
 	}
-	conn.Servers = given.Servers
+	if f.properties == "" {
+		conn.FileFlag = "--command-config"
+		return conn, nil
+	}
+	if conn, err = kafkaclient.LoadWith(f.properties, address); err != nil {
+		return conn, usage("--command-config: %w", err)
+	}
 	return conn, nil
 }
 

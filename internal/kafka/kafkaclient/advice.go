@@ -12,6 +12,11 @@ import (
 
 // advice returns what to check after a failure to connect.
 func (c Connection) advice(err error) string {
+	operation, ofNetwork := errors.AsType[*net.OpError](err)
+	unreachable := ofNetwork && operation.Op == "dial"
+	if c.FileFlag != "" && !unreachable {
+		return "if the listener requires TLS or SASL, pass a Kafka client properties file with those settings as " + c.FileFlag
+	}
 	settings := c.suspectedSettings(err)
 	if c.file != "" {
 		settings += " in " + c.file

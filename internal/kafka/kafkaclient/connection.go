@@ -24,6 +24,8 @@ type Connection struct {
 	SASL    sasl.Mechanism // nil without SASL
 	// Dial replaces the network, for a server in this process. It may be nil.
 	Dial dialFunc
+	// FileFlag is the flag that could have named a properties file, but was not set. Errors suggest it.
+	FileFlag string
 
 	anyHostName          bool   // whether a trusted certificate is accepted for any host
 	file, encodingAdvice string // for errors

@@ -23,7 +23,7 @@ func must(t *testing.T, err error) {
 
 // connectionOf does not connect.
 func connectionOf(text string) (Connection, error) {
-	return parseClientFile([]byte("bootstrap.servers=a.invalid:1\n" + text))
+	return parseClientFile([]byte("bootstrap.servers=a.invalid:1\n"+text), nil)
 }
 
 // wantError requires an error with these parts, and without a secret or a terminal escape.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"regexp"
 	"strconv"
@@ -14,12 +15,15 @@ import (
 )
 
 // Load reads a file of Kafka client properties, written for Java's client or for librdkafka. Its errors name the file.
-func Load(path string) (Connection, error) {
+func Load(path string) (Connection, error) { return LoadWith(path, nil) }
+
+// LoadWith is Load with settings that supply or override those of the file.
+func LoadWith(path string, overrides Properties) (Connection, error) {
 	text, err := readFile(path)
 	if err != nil {
 		return Connection{}, fmt.Errorf("%s: %w; give the path of a Kafka client properties file", printable.Name(path), err)
 	}
-	c, err := parseClientFile(text)
+	c, err := parseClientFile(text, overrides)
 	if err != nil {
 		return Connection{}, fmt.Errorf("%s: %w", printable.Name(path), err)
 	}
@@ -27,11 +31,12 @@ func Load(path string) (Connection, error) {
 	return c, nil
 }
 
-func parseClientFile(text []byte) (Connection, error) {
+func parseClientFile(text []byte, overrides Properties) (Connection, error) {
 	s, err := parseClientText(text)
 	if err != nil {
 		return Connection{}, err
 	}
+	maps.Copy(s, overrides)
 	if err := cmp.Or(resolveVariables(s), refuseIgnoredSecurity(s)); err != nil {
 		return Connection{}, err
 	}
