@@ -227,7 +227,7 @@ func checkTeamSeesOnlyItsTopics(t *testing.T, tab *browsertest.Tab) {
 	tab.Submit("token", keys.tokens["team"])
 	tab.See("orders")
 	for _, view := range [][2]string{
-		{"Topics", "No limit set 1 5 "}, {"orders", "5 With compacted.*row 5"}, {"Consumers", "done 0 1 0 .*Peak"}, {"done", "orders 0 – 5 5 0"}, {"Groups", "done Empty orders"}, {"Cursors", "Total lag 0 records"},
+		{"Topics", "No limit set 1 5 "}, {"orders", "5 Can include compacted.*row 5"}, {"Consumers", "done 0 1 0 .*Peak"}, {"done", "orders 0 – 5 5 0"}, {"Groups", "done Empty orders"}, {"Cursors", "Total lag 0 records"},
 	} {
 		tab.Click(view[0])
 		seeMatch(tab, "^(?!.*(secret|billing)).*"+view[1])

@@ -1,10 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -40,8 +42,7 @@ func (a *diagnoseCommands) printRequests(r *health.Requests, storage health.Stor
 	}
 	rows := [][]string{{"PER MONTH", "PUT/S", "LIST/S", "GET/S", "MEASURED OVER", "REQUESTS OF"}}
 	for _, p := range r.Processes {
-		measured := time.Duration(p.Seconds * float64(time.Second)).Round(time.Second)
-		rows = append(rows, row(p.PerSecond, p.Dollars, measured.String(), printable.Name(string(p.Role)+" "+p.Name)))
+		rows = append(rows, row(p.PerSecond, p.Dollars, measuredPeriod(p).String(), printable.Name(string(p.Role)+" "+p.Name)))
 	}
 	if len(r.Processes) == 0 {
 		fmt.Fprintln(a.out, "The cost of requests is unknown, because no running writer or auditor has reported its requests yet.")
@@ -50,9 +51,26 @@ func (a *diagnoseCommands) printRequests(r *health.Requests, storage health.Stor
 	if err := table(a.out, append(rows, row(r.PerSecond, r.Dollars, "-", "total"))); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(a.out, "\nStorage and requests cost about %s per month. That lacks the requests of: %s.\n",
-		dollarsText(storage.Dollars+r.Dollars), printable.Name(strings.Join(r.Missing, ", ")))
+	_, err := fmt.Fprintf(a.out, "\n%s\nThis excludes requests by %s.\n", monthlyCostText(r, storage), printable.Name(strings.Join(r.Missing, ", ")))
 	return err
+}
+
+// settledRequests is the shortest period whose rates are not dominated by a process's start. A young
+// process measures half of its life. The console's usage.js has the same limit.
+const settledRequests = 5 * time.Minute
+
+// monthlyCostText needs at least one process.
+func monthlyCostText(r *health.Requests, storage health.Stored) string {
+	total := dollarsText(storage.Dollars + r.Dollars)
+	shortest := measuredPeriod(slices.MinFunc(r.Processes, func(a, b health.ProcessRequests) int { return cmp.Compare(a.Seconds, b.Seconds) }))
+	if shortest >= settledRequests {
+		return fmt.Sprintf("Storage and requests cost about %s per month.", total)
+	}
+	return fmt.Sprintf("Storage and requests would cost %s per month at these rates, but a period of %s is too short to extrapolate from. Check again in 10 minutes.", total, shortest)
+}
+
+func measuredPeriod(p health.ProcessRequests) time.Duration {
+	return time.Duration(p.Seconds * float64(time.Second)).Round(time.Second)
 }
 
 func rateText(perSecond float64) string { return fmt.Sprintf("%.2f", perSecond) }

@@ -66,7 +66,7 @@ func TestProductionGuide(t *testing.T) {
 	g.connectClients(writers)
 	g.backUp()
 	eventually(t, "du has the requests of all writers and the auditor", func() bool {
-		return strings.Contains(g.run("strandline du"), "lacks the requests of: readers")
+		return strings.Contains(g.run("strandline du"), "excludes requests by readers")
 	})
 	if len(g.unused) > 0 {
 		t.Errorf("these blocks were not run: %q", g.unused)

@@ -46,7 +46,7 @@ function amount(d) {
 function removal(d) {
   if (d.state === "removed") return [badge("confirmed", "good"), " Left the bucket by ", deadline(d.removed_at)];
   if (d.state === "overdue") return [badge("overdue", "bad"), " Should have left the bucket by ", deadline(d.leaves_by)];
-  if (d.state === "elapsed") return ["Was to leave the bucket by ", deadline(d.leaves_by)];
+  if (d.state === "elapsed") return [badge("unconfirmed"), " Presumably left the bucket by ", deadline(d.leaves_by), below("There is no sign of a delay, but no receipt confirms it.")];
   return ["Leaves the bucket by ", deadline(d.leaves_by)];
 }
 

@@ -65,8 +65,9 @@ export const badge = (text, tone = "") => h("span", { class: `badge ${tone}` }, 
 export const card = (title, ...body) => h("section", { class: "card" }, title && h("h2", {}, title), body);
 export const list = (items) => h("ul", {}, items.map((item) => h("li", {}, item)));
 export const tiles = (...items) => h("div", { class: "tiles" }, items);
+const LONG_NUMBER = /[\d,]{10}/; // it would not fit on one line of a narrow tile
 export const tile = (label, value, detail, chart) =>
-  h("div", { class: "card tile" }, h("span", {}, label), h("strong", {}, value), h("span", { class: "muted" }, detail), chart);
+  h("div", { class: "card tile" }, h("span", {}, label), h("strong", LONG_NUMBER.test(value) ? { class: "long" } : {}, value), h("span", { class: "muted" }, detail), chart);
 export const field = (label, attributes) => h("label", {}, label, h("input", { autocomplete: "off", spellcheck: "false", ...attributes }));
 
 // A heading that starts with ">" marks a right-aligned column.

@@ -153,7 +153,7 @@ function writers(status) {
   ]);
   const idle = (status.members ?? []).filter((m) => !m.shards.length).map((m) => [writerName(status, m.address, m), idleBadge(m), "–", "–", "–"]);
   const dead = deadWriters(status).filter((v) => !status.current.some((c) => c.address === v.address)).map((v) => [code(v.address), badge("dead", "bad"), "–", "–", "–"]);
-  return card("Writers", table(["Address", "State", "Shards", ">Rows in these shards", ">Awaiting compaction"], [...rows, ...idle, ...dead], "No writer has started."),
+  return card("Writers", table(["Address", "State", "Shards", ">Positions used", ">Awaiting compaction"], [...rows, ...idle, ...dead], "No writer has started."),
     deadWriters(status).length > 0 && note("A dead writer is listed until it restarts, or until you run ", command("quarantine dismiss VOLUME"), "."), departed(status));
 }
 

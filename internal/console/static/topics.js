@@ -61,7 +61,7 @@ export function topics(page) {
     headings: ["Topic", "Cleanup", "Retention", ">Partitions", ">Uploaded records", ">Stored size"],
     cells: (t) => (t.deleting ? [[t.topic, " ", badge("deleting", "warn")], "", "", number(t.partitions), "", ""] :
       [nameOf(t), t.configs["cleanup.policy"], retentionOf(t), number(t.partitions), sizes.get(t.topic)?.records ?? "…", sizes.get(t.topic)?.size ?? "…"]),
-    footnote: "Counts include compacted and aborted records. ≈ marks an estimate, and ≥ a lower bound.", changed: () => measure(),
+    footnote: "Counts can include compacted and aborted records, and offsets that an import skipped. ≈ marks an estimate, and ≥ a lower bound.", changed: () => measure(),
   });
   // Measures the topics that are shown.
   const measure = () => {
@@ -125,7 +125,7 @@ function partitions(page, t) {
   ].filter(Boolean));
   return card(null, t.partitions > WINDOW && h("div", { class: "toolbar" }, partitionField(page, t, "first", "0"), windowPager(page, t)),
     table(["Partition", "Leader", "Stream", ">Shard", ">First offset", ">End offset", compacts && ">Compacted to", ">Records", ">Size as sent", ">Stored"].filter(Boolean), rows),
-    note("Counts include compacted and aborted records, and sizes only uploaded ones. ", loadedAt(t.time)));
+    note("Counts can include compacted and aborted records, and skipped offsets. Sizes include only uploaded records. ", loadedAt(t.time)));
 }
 
 function consumers(page, { topic }) {
@@ -161,7 +161,7 @@ function summary(t, definition, streams) {
   const leaders = leaderless ? badge(`${leaderless} without a leader`, "bad") : count(new Set(t.details.map((p) => p.leader)).size, "leader");
   return [importNotice(definition), tiles(
     tile("Partitions", number(t.partitions), [leaders, scope, ` at ${clock(t.time)} UTC`]),
-    tile("Uploaded records", size.records, ["With compacted and aborted ones", streams?.some((s) => s.unpublished) && "; more await upload"]),
+    tile("Uploaded records", size.records, ["Can include compacted, aborted and skipped offsets", streams?.some((s) => s.unpublished) && "; more await upload"]),
     tile("Stored size", size.size, "Estimated, after compression"),
     tile("Retention", retentionOf(definition), `Cleanup policy ${definition.configs["cleanup.policy"]}`))];
 }

@@ -43,14 +43,18 @@ function bucketCard(bucket) {
       h("b", {}, `${bytes(bucket[field].bytes)} · ${cost(bucket[field])}`), h("span", { class: "muted" }, details[field])))));
 }
 
+const SETTLED_SECONDS = 300; // a process's start dominates shorter periods; du has the same limit
+
 // Shows the response of GET /v1/requests.
 export function requestsCard(requests) {
   const rates = ({ per_second: perSecond }) => Object.keys(REQUESTS).map((kind) => number(perSecond[kind], 2));
   const rows = requests.processes.map((p) => [code(p.name), p.role, ...rates(p), duration(p.measured_seconds), cost(p)]);
   rows.push([h("b", {}, "Estimated request bill"), "", ...rates(requests), "", h("b", {}, cost(requests))]);
+  const shortest = Math.min(...requests.processes.map((p) => p.measured_seconds)), tooShort = shortest < SETTLED_SECONDS;
   return card("Bucket requests per second",
     table(["Process", "Role", ...Object.values(REQUESTS).map((name) => `>${name}`), ">Measured over", ">Per month"], rows),
-    note(`At S3 Standard prices and without data transfer. It lacks the requests of: ${requests.missing.join(", ")}.`));
+    tooShort && h("p", { class: "warning" }, `A period of ${duration(shortest)} is too short to extrapolate from. Check again in 10 minutes.`),
+    note(`At S3 Standard prices and without data transfer. This excludes requests by ${requests.missing.join(", ")}.`));
 }
 
 function breadcrumbs(prefix) {
