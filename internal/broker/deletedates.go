@@ -18,24 +18,53 @@ func (l *deleteListing) addDates(ctx context.Context, cat catalog.Catalog) error
 		return err
 	}
 	l.page.Time = schedule.Now
+	if len(l.page.Deletes) == 0 {
+		return nil
+	}
+	oldest := l.page.Deletes[len(l.page.Deletes)-1].Time
+	if schedule, err = schedule.WithPastGraces(ctx, cat, oldest); err != nil {
+		return err
+	}
 	var receipts []erasure.Receipt
-	if slices.ContainsFunc(l.page.Deletes, func(d ListedDelete) bool { return d.Purge }) {
+	isFirstPage := l.q.Before == 0
+	if l.sawPurge || !isFirstPage {
 		if receipts, err = erasure.Receipts(ctx, cat); err != nil {
 			return err
 		}
 	}
+	removedAt := completionsByEvent(receipts)
 	readBacklog := sync.OnceValues(func() (health.Backlog, error) { return schedule.ReadBacklog(ctx, cat) })
 	for i := range l.page.Deletes {
 		d := &l.page.Deletes[i]
 		if own := l.receiptsOf(d, receipts); len(own) > 0 {
-			d.followReceipts(own, schedule.Now)
+			d.followReceipts(own, schedule)
 			continue
 		}
 		if err := d.followSchedule(schedule, readBacklog); err != nil {
 			return err
 		}
+		if at, purgedLater := removedAt[d.Time.UnixNano()]; purgedLater && !d.Purge {
+			d.State, d.RemovedAt = DeleteRemoved, at
+		}
 	}
 	return nil
+}
+
+// completionsByEvent returns when the first receipt that links an event became complete.
+func completionsByEvent(receipts []erasure.Receipt) map[int64]time.Time {
+	first := map[int64]time.Time{}
+	for i := range receipts {
+		r := &receipts[i]
+		if r.State != erasure.Complete {
+			continue
+		}
+		for _, event := range r.Events {
+			if at, ok := first[event]; !ok || r.Completed.Before(at) {
+				first[event] = r.Completed.UTC()
+			}
+		}
+	}
+	return first
 }
 
 // receiptsOf returns the receipt of a purge or an erasure. An erasure's event has the ID, and other receipts
@@ -91,20 +120,26 @@ func (s streamSet) selection() uint64 {
 }
 
 // followReceipts gives the latest dates of the candidates, which hold whichever is the delete's own.
-func (d *ListedDelete) followReceipts(candidates []*erasure.Receipt, now time.Time) {
-	var completed time.Time
+// A rebuild or a longer read grace delays the removal, but does not change when a receipt is overdue.
+func (d *ListedDelete) followReceipts(candidates []*erasure.Receipt, schedule health.Schedule) {
+	var promised, completed time.Time
+	now := schedule.Now
 	pending, overdue := false, false
 	for _, r := range candidates {
-		d.LeavesBy, completed = latest(d.LeavesBy, r.Deadline.UTC()), latest(completed, r.Completed.UTC())
+		promised, completed = latest(promised, r.Deadline.UTC()), latest(completed, r.Completed.UTC())
+		d.LeavesBy = latest(d.LeavesBy, d.expectedBy(r, schedule))
 		pending, overdue = pending || r.State == erasure.Pending, overdue || r.Overdue(now)
+	}
+	if d.LeavesBy.After(promised) {
+		d.PromisedBy = promised
 	}
 	switch {
 	case !pending:
 		d.State, d.RemovedAt = DeleteRemoved, completed
+	case overdue && now.After(promised):
+		d.State = DeleteOverdue
 	case !now.After(d.LeavesBy):
 		d.State = DeleteScheduled
-	case overdue:
-		d.State = DeleteOverdue
 	default:
 		d.State = DeleteElapsed
 	}
@@ -113,9 +148,22 @@ func (d *ListedDelete) followReceipts(candidates []*erasure.Receipt, now time.Ti
 	}
 	r := candidates[0]
 	d.Receipt, d.Reference = r.ID, r.Reference
-	if d.Rows == nil {
+	// A purge does not count the rows that were deleted before it, so 0 would be misleading.
+	if d.Rows == nil && r.Rows > 0 {
 		d.Rows, d.RowsEstimated = &r.Rows, r.RowsEstimated
 	}
+}
+
+// expectedBy is the receipt's deadline, or a later date if the schedule has changed since the request.
+func (d *ListedDelete) expectedBy(r *erasure.Receipt, schedule health.Schedule) time.Time {
+	if r.State == erasure.Complete {
+		return r.Deadline.UTC()
+	}
+	requested := r.Requested
+	if repeated := d.Time.Sub(requested) > sameRequestTime; repeated {
+		requested = d.Time
+	}
+	return latest(r.Deadline.UTC(), schedule.LeavesBy(schedule.Start(requested)))
 }
 
 func latest(a, b time.Time) time.Time {
@@ -125,10 +173,12 @@ func latest(a, b time.Time) time.Time {
 	return a
 }
 
-func (d *ListedDelete) followSchedule(schedule health.Schedule, readBacklog func() (health.Backlog, error)) error {
-	due := d.Time
+func (d *ListedDelete) followSchedule(schedule health.Schedule, readBacklog func() (health.Backlog, error)) (err error) {
+	due := schedule.Start(d.Time)
 	if !d.Purge {
-		due = schedule.RewriteDue(d.Time)
+		if due, err = schedule.RewriteDue(d.Time, readBacklog); err != nil {
+			return err
+		}
 	}
 	d.State, d.LeavesBy = DeleteScheduled, schedule.LeavesBy(due)
 	if !schedule.Now.After(d.LeavesBy) {

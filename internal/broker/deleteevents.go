@@ -44,11 +44,11 @@ type DeleteState string
 const (
 	// DeleteScheduled is before its date.
 	DeleteScheduled DeleteState = "scheduled"
-	// DeleteOverdue is after its date, with work left.
+	// DeleteOverdue is after its date or its receipt's deadline, with work left.
 	DeleteOverdue DeleteState = "overdue"
 	// DeleteElapsed is after its date, with neither a sign of a delay nor a complete receipt.
 	DeleteElapsed DeleteState = "elapsed"
-	// DeleteRemoved has a complete receipt.
+	// DeleteRemoved has a complete receipt, which can be that of a later purge.
 	DeleteRemoved DeleteState = "removed"
 )
 
@@ -78,6 +78,8 @@ type ListedDelete struct {
 	State     DeleteState `json:"state"`
 	LeavesBy  time.Time   `json:"leaves_by"`
 	RemovedAt time.Time   `json:"removed_at,omitzero"`
+	// PromisedBy is the receipt's deadline, if that is earlier than LeavesBy.
+	PromisedBy time.Time `json:"promised_by,omitzero"`
 
 	// started means that its event has the detail prefixStarted.
 	started bool
@@ -135,6 +137,10 @@ func (s streamSet) has(name string) bool {
 }
 
 func (s streamSet) overlaps(other streamSet) bool { return s.has(other.name) || other.has(s.name) }
+
+func (s streamSet) contains(other streamSet) bool {
+	return s.has(other.name) && (s.isPrefix || !other.isPrefix)
+}
 
 // streams reports false if the event does not name them.
 func (d *ListedDelete) streams(topics topic.Prefix) (_ streamSet, named bool) {

@@ -66,10 +66,13 @@ type deleteListing struct {
 	topics topic.Prefix
 
 	page DeletesPage
+	// sawPurge includes purges that are not listed, because their receipts can cover deletes that are.
+	sawPurge bool
 }
 
 func (l *deleteListing) add(e catalog.AuditRow) (more bool) {
 	d, ok := deleteOf(e)
+	l.sawPurge = l.sawPurge || d.Purge
 	if !ok || !l.selects(&d) || !l.maySee(&d) || l.merge(&d) {
 		return true
 	}

@@ -62,6 +62,10 @@ type receiptRun struct {
 	created bool
 	// lastEvent is the ID of the last event before the request's own.
 	lastEvent *int64
+	// earlierDeletes has the times of the events of the deletes whose rows it removes too.
+	earlierDeletes []int64
+	// narrowed means that Purge.Only has left out a stream.
+	narrowed bool
 }
 
 // newReceiptRun checks a request. Below the format level of receipts, a plain purge runs without one.
@@ -158,6 +162,8 @@ func (r *receiptRun) eachPage(ctx context.Context, f func([]catalog.Stream) erro
 	add := func(s *catalog.Stream) (more bool, err error) {
 		if r.purge.Only == nil || r.purge.Only(s) {
 			page = append(page, *s)
+		} else {
+			r.narrowed = true
 		}
 		if len(page) == streamops.DescribePage {
 			err = f(page)
@@ -213,8 +219,10 @@ func (r *receiptRun) begin(ctx context.Context, counter *rowCounter) error {
 		return err
 	}
 	r.work, r.live = erasure.Work{}, map[erasure.Tag]segment.Pos{}
+	hasDeletedRows := false
 	err := r.eachPage(ctx, func(page []catalog.Stream) error {
 		for i := range page {
+			hasDeletedRows = hasDeletedRows || page[i].LiveFrom != segment.Pos{}
 			if end := r.plannedEnd(&page[i]); end != page[i].LiveFrom {
 				r.live[erasure.TagOf(page[i].Name)] = end
 			}
@@ -226,6 +234,11 @@ func (r *receiptRun) begin(ctx context.Context, counter *rowCounter) error {
 	})
 	if err != nil {
 		return err
+	}
+	if hasDeletedRows {
+		if err := r.findEarlierDeletes(ctx); err != nil {
+			return err
+		}
 	}
 	beyondTip := r.purge.Before != nil && r.counted.Last.Next().Less(*r.purge.Before)
 	if r.byTime() {
@@ -280,6 +293,9 @@ func (r *receiptRun) finish(ctx context.Context) error {
 			return err
 		}
 		r.receipt.Streams = max(r.receipt.Streams, streams)
+		if !r.narrowed {
+			r.receipt.LinkEvents(r.earlierDeletes...)
+		}
 		return journal.BatchResumable(ctx, func(ctx context.Context) error {
 			if err := journal.Resume(ctx, s.State(), erasure.IsReceiptKey); err != nil {
 				return err

@@ -3,8 +3,10 @@ package cli
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/streams/erasure"
 )
 
 func TestPurgeOfAPrefixWithoutStreamsErasesEvents(t *testing.T) {
@@ -64,4 +66,23 @@ func TestPurgeOfATopicErasesItsName(t *testing.T) {
 	if n := strings.Count(events.out, "topic-create"); n != 5 {
 		t.Errorf("%d topics were created, want 5: %s", n, events.out)
 	}
+}
+
+func TestListedDeleteCountsFromTheRebuild(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	flags := []string{"--shards", "1", "--auditor-read-grace", "1s", "--gc-max-age", "1h"}
+	up := startUp(t, dir, flags...)
+	cli(t, "1\n2\n", "append", "a", "--ack", "shared", "--server", up.url).want(t, exitOK)
+	cli(t, "", "rm", "a", "--server", up.url).want(t, exitOK)
+	up.end(t)
+	began := time.Now()
+	cli(t, "", "rebuild", "--yes", "--assume-stopped", "--dir", dir).want(t, exitOK)
+	up = startUp(t, dir, flags...)
+	defer up.end(t)
+	earliest := began.Add(time.Hour + erasure.RemovalTime(time.Second))
+	eventually(t, "the date counts from the rebuild", func() bool {
+		got := fetchJSON[broker.DeletesPage](t, up.url+"/v1/deletes").Deletes
+		return len(got) == 1 && got[0].LeavesBy.After(earliest) && got[0].LeavesBy.Before(earliest.Add(5*time.Minute))
+	})
 }

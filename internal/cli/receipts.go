@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/streams/erasure"
 )
@@ -48,6 +50,41 @@ func purgeNotice(id string) string {
 		return "\nThis purge has no receipt, because receipts need format level 0.7.0; see strandline upgrade."
 	}
 	return receiptNotice(id)
+}
+
+// deadlineAtServer returns the zero time if the receipt cannot be read, because its delete has succeeded anyway.
+func deadlineAtServer(ctx context.Context, c *client.Client, receipt string) time.Time {
+	if receipt == "" {
+		return time.Time{}
+	}
+	found, err := c.FindReceipts(ctx, receipt)
+	if err != nil {
+		return time.Time{}
+	}
+	if len(found) == 0 {
+		return time.Time{}
+	}
+	return found[0].Deadline
+}
+
+// deadlineInCatalog is deadlineAtServer for a direct delete.
+func deadlineInCatalog(ctx context.Context, s *broker.Session, receipt string) time.Time {
+	if receipt == "" {
+		return time.Time{}
+	}
+	page, err := s.Receipts(ctx, broker.ReceiptQuery{ID: receipt, Limit: 1})
+	if err != nil {
+		return time.Time{}
+	}
+	return page.Receipts[0].Deadline
+}
+
+// purgeTimeText completes "A running auditor removes the rows".
+func purgeTimeText(deadline time.Time) string {
+	if deadline.IsZero() {
+		return "in about three read graces (see strandline grace)"
+	}
+	return "by " + roundUp(deadline).UTC().Format(time.RFC3339)
 }
 
 func (a *deleteCommands) receiptsCommand() *cobra.Command {
@@ -138,7 +175,13 @@ func receiptState(r *client.Receipt) string {
 	return state
 }
 
+// hasRowCount reports false for a purge that deleted no rows itself. It does not count those that were deleted before it.
+func hasRowCount(r *client.Receipt) bool { return r.Rows > 0 || r.Kind == string(erasure.KindErase) }
+
 func receiptRows(r *client.Receipt) string {
+	if !hasRowCount(r) {
+		return "-"
+	}
 	if r.RowsEstimated {
 		return "about " + num(r.Rows)
 	}
@@ -188,7 +231,11 @@ func receiptFields(r *client.Receipt) (lines [][]string) {
 	add("Kind", r.Kind)
 	add("Requested by", r.RequestedBy)
 	addTime("Requested at", r.RequestedAt)
-	add("Rows", receiptRows(r)+" in "+countOf(r.Streams, "stream"))
+	if hasRowCount(r) {
+		add("Rows", receiptRows(r)+" in "+countOf(r.Streams, "stream"))
+	} else {
+		add("Rows", "any that were already deleted, in "+countOf(r.Streams, "stream"))
+	}
 	if r.Superseded > 0 {
 		add("Superseded", countOf(r.Superseded, "older value")+" of compacted keys, erased too")
 	}

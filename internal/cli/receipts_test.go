@@ -21,6 +21,25 @@ func showReceipt(t *testing.T, idOrReference string, where ...string) (r client.
 	return r
 }
 
+func TestPurgeOfADeletedStreamPrintsItsDeadlineAndNoCount(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	up := startUp(t, dir, "--shards", "1", "--auditor-read-grace", "1h")
+	check := func(name string, where ...string) {
+		run := func(args string) result { return cli(t, "", with(strings.Fields(args), where...)...) }
+		run("rm "+name).want(t, exitOK)
+		done := run("rm " + name + " --purge --reference " + name)
+		done.want(t, exitOK, roundUp(showReceipt(t, name, where...).Deadline).Format(time.RFC3339))
+		run("receipts show "+name).want(t, exitOK, "already deleted, in 1 stream")
+	}
+	for _, name := range []string{"served", "direct"} {
+		cli(t, "1\n", "append", name, "--ack", "shared", "--server", up.url).want(t, exitOK)
+	}
+	check("served", "--server", up.url)
+	up.end(t)
+	check("direct", "--dir", dir)
+}
+
 func TestReceiptsOfPurges(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

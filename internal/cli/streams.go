@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -244,6 +245,7 @@ func (a *deleteCommands) rmCommand() *cobra.Command {
 
 func (a *deleteCommands) rm(ctx context.Context, tg target, stream string, o client.DeleteOptions) (err error) {
 	var got client.Trimmed
+	var deadline time.Time
 	var taken []segment.Shard
 	defer func() { a.reportTaken(taken) }()
 	d := deletion{
@@ -253,11 +255,15 @@ func (a *deleteCommands) rm(ctx context.Context, tg target, stream string, o cli
 			if taken = done.Taken; err != nil {
 				return fmt.Errorf("rm %s: %w", printable.Name(stream), err)
 			}
+			deadline = deadlineInCatalog(ctx, s, got.Receipt)
 			return nil
 		},
 		atServer: func(c *client.Client) (err error) {
-			got, taken, err = c.DeleteWith(ctx, stream, o)
-			return err
+			if got, taken, err = c.DeleteWith(ctx, stream, o); err != nil {
+				return err
+			}
+			deadline = deadlineAtServer(ctx, c, got.Receipt)
+			return nil
 		},
 	}
 	var s catalog.Stream
@@ -274,8 +280,8 @@ func (a *deleteCommands) rm(ctx context.Context, tg target, stream string, o cli
 	case o.Force && s.LiveFrom == segment.Pos{} && got.LiveFrom == client.Position{}:
 		text = fmt.Sprintf("Stream %q has no uploaded rows to delete. The delete is recorded for any others.", stream)
 	case o.Purge:
-		text = fmt.Sprintf("Deleted stream %q and scheduled its purge. A running auditor removes the rows in about three read graces\n"+
-			"(30 minutes by default); see strandline status. A stopped writer removes its local copies when it next runs.", stream)
+		text = fmt.Sprintf("Deleted stream %q and scheduled its purge. A running auditor removes the rows %s.\n"+
+			"See strandline status. A stopped writer removes its local copies when it next runs.", stream, purgeTimeText(deadline))
 	}
 	if o.Purge {
 		text += purgeNotice(got.Receipt)

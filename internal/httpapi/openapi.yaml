@@ -1349,8 +1349,10 @@ paths:
       description: >-
         Returns `{time, deletes, next?}`. Each delete has `time`, its event's `kind`, `leaves_by` and `state`, and where
         they apply `name`, `name_erased`, `before`, `streams`, `rows`, `rows_estimated`, `by`, `by_other`, `purge`,
-        `uncertain`, `receipt`, `reference` and `removed_at`. The state is `scheduled` before `leaves_by`, and `removed` with
-        a complete receipt. Otherwise it is `overdue` while work remains that may be its own, and else `elapsed`.
+        `uncertain`, `receipt`, `reference`, `removed_at` and `promised_by`. `leaves_by` is the expected date, which a rebuild or a
+        longer read grace can delay. `promised_by` is then the receipt's deadline. The state is `removed` with a complete receipt,
+        which can be that of a later purge, and `overdue` with an overdue one. Otherwise it is `scheduled` before `leaves_by`, then
+        `overdue` while work remains that may be its own, and else `elapsed`.
         A limited token sees its own deletes, and those of its streams without their callers and receipts.
       parameters:
         - {name: stream, in: query, description: Only deletes of this stream or of a prefix of it., schema: {type: string}}
@@ -2252,7 +2254,7 @@ components:
         kind: {type: string, enum: [erase, purge, trim, topic-delete]}
         requested_by: {type: string}
         requested_at: {type: string, format: date-time}
-        rows: {type: integer, minimum: 0}
+        rows: {type: integer, minimum: 0, description: A purge also covers rows that were deleted before it but does not count them.}
         rows_estimated: {type: boolean}
         superseded: {type: integer, description: Older values of compacted keys that were erased too.}
         unchecked: {type: integer, description: Rows that an erasure could not read or parse. The receipt does not cover them.}

@@ -3,6 +3,7 @@ package health
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -43,6 +44,10 @@ type Schedule struct {
 	Now       time.Time
 	readGrace catalog.Margin
 	maxAge    maxAge
+	// rebuilt is zero unless the catalog comes from a rebuild, which restarts every deadline.
+	rebuilt time.Time
+	// pastGraces is set by WithPastGraces.
+	pastGraces []pastGrace
 }
 
 // ReadSchedule reads only the catalog.
@@ -59,11 +64,54 @@ func ReadSchedule(ctx context.Context, cat catalog.Catalog) (Schedule, error) {
 	if _, err := statetable.Load(ctx, cat, maxAgeKey, &s.maxAge); err != nil {
 		return Schedule{}, fmt.Errorf("read the auditors' --gc-max-age: %w", err)
 	}
+	generation, err := cat.GetState(ctx, catalog.GenerationKey)
+	if errors.Is(err, catalog.ErrNotFound) {
+		return s, nil
+	}
+	if err != nil {
+		return Schedule{}, fmt.Errorf("read the time of the last rebuild: %w", err)
+	}
+	s.rebuilt = generation.Updated // only a rebuild writes it
 	return s, nil
 }
 
-// RewriteDue returns when an auditor starts to remove the rows of a delete without a purge, at the latest.
-func (s Schedule) RewriteDue(deleted time.Time) time.Time {
+// Start returns the time from which the deadline of a delete counts.
+func (s Schedule) Start(deleted time.Time) time.Time { return laterDeadline(deleted, s.rebuilt) }
+
+func laterDeadline(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+// RewriteDue returns when an auditor starts to remove the rows of a delete without a purge, at the
+// latest. After a rebuild or a higher --gc-max-age, that depends on when an auditor saw the delete,
+// so it calls readBacklog.
+func (s Schedule) RewriteDue(deleted time.Time, readBacklog func() (Backlog, error)) (time.Time, error) {
+	due := s.dueByMaxAge(s.Start(deleted))
+	restarted := deleted.Before(s.rebuilt)
+	raised := deleted.Before(s.maxAge.Changed) && s.maxAge.Previous < s.maxAge.current()
+	if !restarted && !raised {
+		return due, nil
+	}
+	backlog, err := readBacklog()
+	if err != nil {
+		return time.Time{}, err
+	}
+	if restarted {
+		return laterDeadline(due, backlog.dueAfterRebuild), nil
+	}
+	if backlog.mayGrow {
+		return due, nil
+	}
+	// An auditor has served the delete's markers, so its objects have records or are deleted.
+	recorded := laterDeadline(deleted.Add(s.maxAge.Previous), backlog.dueAfterChange)
+	return earlierDeadline(due, recorded), nil
+}
+
+// dueByMaxAge assumes that an auditor saw the delete at once.
+func (s Schedule) dueByMaxAge(deleted time.Time) time.Time {
 	m := s.maxAge
 	due := deleted.Add(m.current())
 	if !deleted.Before(m.Changed) {
@@ -86,6 +134,11 @@ func (s Schedule) LeavesBy(rewriteDue time.Time) time.Time {
 	isFirstValue := s.readGrace.Old == s.readGrace.Value
 	if isFirstValue && began.Before(s.readGrace.Effective) {
 		grace = max(grace, catalog.DefaultReadGrace)
+	}
+	for _, past := range s.pastGraces {
+		if began.Before(past.until) {
+			grace = max(grace, past.value)
+		}
 	}
 	return rewriteDue.Add(erasure.RemovalTime(grace)).UTC()
 }
@@ -129,6 +182,11 @@ type Backlog struct {
 	schedule Schedule
 	// Each is zero if there is none. An auditor serves the marker of a delete at once.
 	rewriteDue, markerDue time.Time
+	// These are the last deadlines that can belong to a delete from before the rebuild, and from
+	// before the change of --gc-max-age.
+	dueAfterRebuild, dueAfterChange time.Time
+	// mayGrow means that markers are pending that can add dead-bytes records.
+	mayGrow bool
 }
 
 // ReadBacklog reads every dead-bytes record.
@@ -141,7 +199,24 @@ func (s Schedule) ReadBacklog(ctx context.Context, cat catalog.Catalog) (Backlog
 	if err != nil {
 		return Backlog{}, err
 	}
-	return Backlog{schedule: s, rewriteDue: catalog.SumDead(dead, s.Now).NextDeadline, markerDue: debts.Markers[catalog.DutyTeardown].Oldest}, nil
+	teardowns := debts.Markers[catalog.DutyTeardown]
+	return Backlog{
+		schedule: s, rewriteDue: catalog.SumDead(dead, s.Now).NextDeadline, markerDue: teardowns.Oldest,
+		dueAfterRebuild: lastDeadline(dead, s.rebuilt), dueAfterChange: lastDeadline(dead, s.maxAge.Changed),
+		mayGrow: teardowns.Standing > 0 || debts.Markers[catalog.DutyReapCheck].Standing > 0,
+	}, nil
+}
+
+// lastDeadline covers the objects that can have rows that were deleted before a time. The daily
+// scan finds all of those, so a later record belongs to a later delete.
+func lastDeadline(dead []catalog.DeadObject, deletedBefore time.Time) (last time.Time) {
+	scanned := deletedBefore.Add(auditor.DefaultSweepEvery)
+	for i := range dead {
+		if dead[i].Since.Before(scanned) {
+			last = laterDeadline(last, dead[i].Deadline)
+		}
+	}
+	return last
 }
 
 // Delays reports whether a delete is past its date while work remains that is old enough to be its
@@ -154,5 +229,5 @@ func (b Backlog) Delays(deleted, rewriteDue time.Time) bool {
 		overdue := !due.IsZero() && b.schedule.Now.After(b.schedule.LeavesBy(due))
 		return overdue && due.Before(b.schedule.LeavesBy(own))
 	}
-	return late(b.rewriteDue, rewriteDue) || late(b.markerDue, deleted)
+	return late(b.rewriteDue, rewriteDue) || late(b.markerDue, b.schedule.Start(deleted))
 }

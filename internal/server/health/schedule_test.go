@@ -40,7 +40,7 @@ func TestScheduleFollowsTheAuditorsMaxAge(t *testing.T) {
 				t.Fatal(err)
 			}
 			for deleted, due := range dueByDeleted {
-				if got := s.LeavesBy(s.RewriteDue(start.Add(deleted))).Sub(start).Round(time.Second); got != due+defaultRemoval {
+				if got := s.LeavesBy(s.dueByMaxAge(start.Add(deleted))).Sub(start).Round(time.Second); got != due+defaultRemoval {
 					t.Errorf("with %v, a delete at %v leaves by %v, want %v and the graces", maxAge, deleted, got, due)
 				}
 			}

@@ -95,7 +95,7 @@ type Receipt struct {
 	// never overdue, and is pruned like a complete receipt.
 	Accepted bool `json:"accepted,omitempty"`
 	// Events has the times of its requests' events, in Unix nanoseconds. A time identifies an event
-	// after it has lost its name, and after a rebuild.
+	// after it has lost its name, and after a rebuild. A purge adds the earlier deletes that it covers.
 	Events []int64 `json:"events,omitempty"`
 }
 

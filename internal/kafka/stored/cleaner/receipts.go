@@ -296,6 +296,9 @@ func (r *receiptRound) drop(ctx context.Context, c *receiptCheck) error {
 
 func completionEvent(r *erasure.Receipt) catalog.AuditRow {
 	detail := fmt.Sprintf("no bucket has a copy of its %s", printable.Count(int(r.Rows), "row"))
+	if r.Rows == 0 { // rows that were deleted before the request are covered, but not counted
+		detail = "no bucket has a copy of the rows that it covers"
+	}
 	if r.Reference != "" {
 		detail += "; reference " + r.Reference
 	}
