@@ -45,7 +45,10 @@ function amount(d) {
 
 function removal(d) {
   if (d.state === "removed") return [badge("confirmed", "good"), " Left the bucket by ", deadline(d.removed_at)];
-  if (d.state === "overdue") return [badge("overdue", "bad"), " Should have left the bucket by ", deadline(d.leaves_by)];
+  if (d.state === "overdue") {
+    return [badge("overdue", "bad"), " Should have left the bucket by ", deadline(d.promised_by ?? d.leaves_by),
+      d.promised_by && below("Now expected by ", deadline(d.leaves_by))];
+  }
   if (d.state === "elapsed") return [badge("unconfirmed"), " Presumably left the bucket by ", deadline(d.leaves_by), below("There is no sign of a delay, but no receipt confirms it.")];
   return ["Leaves the bucket by ", deadline(d.leaves_by)];
 }

@@ -11,11 +11,17 @@ function stateBadge(receipt) {
   return badge(receipt.state, receipt.state === "complete" ? "good" : "warn");
 }
 
+// A purge does not count the rows that were deleted before it, so 0 would be misleading.
+function rowCount(receipt) {
+  if (receipt.rows === 0 && receipt.kind !== "erase") return "–";
+  return `${receipt.rows_estimated ? "about " : ""}${number(receipt.rows)}`;
+}
+
 const row = (receipt) => [
   h("div", { class: "name" }, receipt.reference ?? "–", below(receipt.id)),
   KINDS[receipt.kind] ?? receipt.kind,
   [date(receipt.requested_at), below(`by ${receipt.requested_by}`)],
-  [`${receipt.rows_estimated ? "about " : ""}${number(receipt.rows)}`, receipt.unchecked ? below(`${number(receipt.unchecked)} unchecked`) : null],
+  [rowCount(receipt), receipt.unchecked ? below(`${number(receipt.unchecked)} unchecked`) : null],
   deadline(receipt.deadline),
   h("div", { class: "prose" }, stateBadge(receipt),
     receipt.completed_at ? below(deadline(receipt.completed_at)) : null,
