@@ -86,11 +86,12 @@ func (s *Session) Partitions(ctx context.Context, name string, first, limit int)
 	return out, nil
 }
 
-// omitUndeleteGaps subtracts the offsets that undeletes skipped. The evidence for such a gap is that
-// the partition has too few bytes for that many records.
+// omitUndeleteGaps subtracts the offsets that undeletes skipped. The evidence for such gaps is that
+// the partition has too few bytes for its offsets, but enough for those that remain.
 func (p *PartitionStatus) omitUndeleteGaps() {
-	for p.Records >= topic.LossGap && p.Records > p.Bytes {
-		p.Records -= topic.LossGap
+	remaining := p.Records % topic.LossGap
+	if remaining <= p.Bytes && p.Bytes < p.Records {
+		p.Records = remaining
 	}
 }
 
