@@ -13,8 +13,9 @@ const (
  WHEN s.live_epoch = r.epoch AND s.live_seq > r.first AND s.live_seq > c.watermark_seq THEN r.last - s.live_seq + 1
  WHEN c.watermark_seq >= r.first THEN r.last - c.watermark_seq
  ELSE ` + refSeqs + " END)"
-	refIsCut     = "(c.watermark_seq >= r.first OR s.live_epoch = r.epoch AND s.live_seq > r.first)"
-	refLiveBytes = "CASE WHEN " + refIsCut + " THEN CAST(1 + (r.stored - 1.0) * " + refLiveSeqs + " / " + refSeqs + " AS bigint) ELSE r.stored END"
+	refIsCut = "(c.watermark_seq >= r.first OR s.live_epoch = r.epoch AND s.live_seq > r.first)"
+	// It is 1 plus the rest's share, rounded down. A bare CAST would round in PostgreSQL, and truncate in SQLite.
+	refLiveBytes = "CASE WHEN " + refIsCut + " THEN CAST(ROUND(0.5 + (r.stored - 1.0) * " + refLiveSeqs + " / " + refSeqs + ") AS bigint) ELSE r.stored END"
 	refRowShare  = "1.0 * r.rows * " + refLiveSeqs + " / " + refSeqs
 	// A live ref has at least its last row.
 	refLiveRows = "CASE WHEN NOT " + refIsCut + " THEN r.rows WHEN " + refRowShare + " < 1 THEN 1 ELSE CAST(ROUND(" + refRowShare + ") AS bigint) END"
