@@ -32,7 +32,7 @@ func TestARefusedKafkaConnectionSuggestsTheCommandConfig(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer listener.Close()
+	t.Cleanup(func() { _ = listener.Close() })
 	go func() {
 		for {
 			conn, err := listener.Accept()
