@@ -63,12 +63,25 @@ func (r *run) oldCopyIn(t *track) *object {
 			continue
 		}
 		for _, p := range t.within(interval{s.first, s.last + 1}) {
-			if o := p.object; o != nil && o.revision < revisionOf(s.key) && o.mayHaveBeenDeleted(t.chain.known.Condemned) {
+			o := p.object
+			isOlder := o != nil && o.revision < revisionOf(s.key) && o.mayHaveBeenDeleted(t.chain.known.Condemned)
+			if isOlder && !t.keptLater(s, p) {
 				return o
 			}
 		}
 	}
 	return nil
+}
+
+// keptLater reports whether a later revision than the span's still has every row that p has of it.
+// The span's object was then replaced, not lost, and had cleaned none of them. p can be a delayed upload.
+func (t *track) keptLater(s *span, p *piece) bool {
+	first, last := max(s.first, p.First), min(s.last, p.Last)
+	return slices.ContainsFunc(t.pieces, func(later *piece) bool {
+		isLater := later.object != nil && later.object.revision > revisionOf(s.key)
+		isWhole := !later.corrupt && !later.codec.HasGaps()
+		return isLater && isWhole && later.First <= first && last <= later.Last
+	})
 }
 
 func (o *object) mayHaveBeenDeleted(condemned segment.ID) bool {

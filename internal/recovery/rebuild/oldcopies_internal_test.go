@@ -1,0 +1,37 @@
+package rebuild
+
+import (
+	"testing"
+
+	"github.com/strandline/strandline/segment"
+)
+
+// A delayed upload can bring back an abandoned object that overlaps rows whose recorded object is gone.
+func TestAnOldCopyIsHarmlessIfALaterOneHasAllItsRows(t *testing.T) {
+	const recorded = "obj/4c0/topics=2Fb=2F0/00000001.000000000000005e~00000002"
+	if got := revisionOf(recorded); got != 2 {
+		t.Fatalf("the recorded object has revision %d", got)
+	}
+	for name, c := range map[string]struct {
+		revision int32
+		later    piece
+		reported bool
+	}{
+		"replaced":        {3, piece{Tally: segment.Tally{First: 94, Last: 200}}, false},
+		"cleaned":         {3, piece{Tally: segment.Tally{First: 94, Last: 200}, codec: segment.CodecGapsZstd}, true},
+		"corrupt":         {3, piece{Tally: segment.Tally{First: 94, Last: 200}, corrupt: true}, true},
+		"only later rows": {3, piece{Tally: segment.Tally{First: 100, Last: 200}}, true},
+		"not later":       {2, piece{Tally: segment.Tally{First: 94, Last: 200}}, true},
+	} {
+		delayed := &piece{Tally: segment.Tally{First: 67, Last: 105}, object: &object{revision: 1}}
+		c.later.object = &object{revision: c.revision}
+		rows := &track{
+			chain: &chain{}, pieces: []*piece{delayed, &c.later}, chosen: []*piece{delayed},
+			spans: []span{{first: 94, last: 150, key: recorded}},
+		}
+		r := &run{contents: newContents()}
+		if reported := r.oldCopyIn(rows) != nil; reported != c.reported {
+			t.Errorf("%s: reported is %t", name, reported)
+		}
+	}
+}
