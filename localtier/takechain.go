@@ -32,7 +32,7 @@ func TakeChain(ctx context.Context, o Options, shard segment.Shard, term segment
 		return nil, err
 	}
 	s := chainTaker{log}
-	s.owner = assign.NewTaker()
+	s.owner = assign.AsTaker(s.owner)
 	row, incumbent, err := s.displaceOwner(ctx, term)
 	if err != nil {
 		return nil, fmt.Errorf("take over shard %d: %w", shard, err)

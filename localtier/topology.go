@@ -72,6 +72,9 @@ func newShardWithoutDir(ctx context.Context, o Options, shard segment.Shard) (*s
 	o.mirror = o.Catalog.Mirror()
 	s := newShard(o, absorb.Bucket{Set: set, Class: o.Topology.Class}, shard, newLimits(o))
 	s.owner = uuid.New() // of this act: nothing resumes it
+	if named := o.Config.WAL.NewUUID; named != nil {
+		s.owner = named("owner of " + s.chain.String())
+	}
 	return s, nil
 }
 

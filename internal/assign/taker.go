@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/strandline/strandline/segment"
 )
 
@@ -18,9 +16,8 @@ const TakerLease = Trust + time.Second
 // moment of the takeover. The last byte sets UUID version 8, which no writer's ID has.
 const takerPrefix = "delete\x80"
 
-// NewTaker returns the owner ID for one takeover by a forced delete.
-func NewTaker() segment.UUID {
-	id := uuid.New()
+// AsTaker turns a random ID into the owner ID for one takeover by a forced delete.
+func AsTaker(id segment.UUID) segment.UUID {
 	copy(id[:], takerPrefix)
 	return id
 }

@@ -179,7 +179,7 @@ func TestDeletesWaitForAnInterruptedForcedDelete(t *testing.T) {
 			ctx, w := t.Context(), x.start()
 			w.Write("s", localtier.AckShared, 1, 10)
 			w.Kill()
-			sitetest.Must(x.Cat.AcquireChain(ctx, catalog.Acquire{Chain: firstChain, Owner: assign.NewTaker(), Lease: assign.TakerLease, Expect: 1, Steal: true}))(t)
+			sitetest.Must(x.Cat.AcquireChain(ctx, catalog.Acquire{Chain: firstChain, Owner: assign.AsTaker(segment.UUID{15: 1}), Lease: assign.TakerLease, Expect: 1, Steal: true}))(t)
 			deleted := make(chan error, 1)
 			go func() { deleted <- sitetest.ErrOf(x.deleteAlone(ctx, "s", false, force)) }()
 			time.Sleep(assign.Trust)

@@ -37,7 +37,7 @@ func TestForcedDeleteIsNoStaticWriter(t *testing.T) {
 		return assign.Shard{Row: catalog.ChainRow{Chain: segment.Chain{Epoch: 1, Shard: shard}, Owner: owner, Term: 1, LeaseEnd: now.Add(time.Second)}}
 	}
 	var st Status
-	st.noteUnclaimedShards(&assign.View{Now: now, Shards: []assign.Shard{leased(0, segment.UUID{1}), leased(1, assign.NewTaker())}})
+	st.noteUnclaimedShards(&assign.View{Now: now, Shards: []assign.Shard{leased(0, segment.UUID{1}), leased(1, assign.AsTaker(segment.UUID{15: 1}))}})
 	if !slices.Equal(st.staticShards, []segment.Shard{0}) {
 		t.Errorf("the static shards are %v, want only 0", st.staticShards)
 	}
