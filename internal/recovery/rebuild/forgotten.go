@@ -121,6 +121,7 @@ func (r *run) unlisted(c *chain) intervals {
 
 // deleteForgotten trims the stream's rows that precede every row that may be live.
 func (s *stream) deleteForgotten(end segment.Pos, unlisted map[*chain]intervals) {
+	onlyTrimRemains := s.hasOnlyForgottenTrim(end)
 	keep := end
 	var found []segment.Pos // the last rows of candidates
 	var lastDead, lastForgotten segment.Pos
@@ -158,9 +159,17 @@ func (s *stream) deleteForgotten(end segment.Pos, unlisted map[*chain]intervals)
 		lastDead = later(lastDead, s.last)
 	}
 	// Dead rows after the forgotten ones can belong to a later stream of this name.
-	if lastForgotten != (segment.Pos{}) && !lastForgotten.Less(lastDead) {
+	endsWithForgotten := lastForgotten != (segment.Pos{}) && !lastForgotten.Less(lastDead)
+	if endsWithForgotten || onlyTrimRemains {
 		s.forgottenTo = segment.Pos{Epoch: s.liveFrom.Epoch, Seq: s.liveFrom.Seq - 1}
 	}
+}
+
+// hasOnlyForgottenTrim reports whether a record under trims/ has outlived its stream. The evidence is
+// that the horizon has passed the trim, while the journal does not have the stream.
+func (s *stream) hasOnlyForgottenTrim(horizon segment.Pos) bool {
+	trimmed, journaled := s.liveFrom != segment.Pos{}, s.last != segment.Pos{}
+	return trimmed && !journaled && !horizon.Less(s.liveFrom)
 }
 
 // hasOnlyForgottenRows reports whether a stream exists only because such rows have returned.

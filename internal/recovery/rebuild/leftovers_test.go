@@ -35,3 +35,19 @@ func TestAnOldCopyIsHarmlessIfALaterOneHasAllItsRows(t *testing.T) {
 		}
 	}
 }
+
+// A later topic of the same name must not count the rows before such a trim.
+func TestATrimThatOutlivesItsStreamIsForgotten(t *testing.T) {
+	at := func(seq segment.Seq) segment.Pos { return segment.Pos{Epoch: 1, Seq: seq} }
+	for name, c := range map[string]struct{ journaledLast, horizon, want segment.Pos }{
+		"forgotten":         {horizon: at(39), want: at(38)},
+		"in the journal":    {journaledLast: at(38), horizon: at(39)},
+		"after the horizon": {horizon: at(38)},
+	} {
+		s := &stream{liveFrom: at(39), last: c.journaledLast}
+		s.deleteForgotten(c.horizon, nil)
+		if s.forgottenTo != c.want {
+			t.Errorf("%s: forgotten up to %v, want %v", name, s.forgottenTo, c.want)
+		}
+	}
+}
