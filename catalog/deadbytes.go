@@ -32,7 +32,7 @@ type DeadBytes struct {
 	Key string `json:"key"`
 	// Bytes is an estimate of the stored size of the deleted rows.
 	Bytes int64 `json:"bytes"`
-	// Since is when an auditor first saw them.
+	// Since is when they were deleted or, if that is unknown, when an auditor first saw them.
 	Since time.Time `json:"since"`
 	// Deadline is when the object's live rows are moved so that it can be deleted.
 	Deadline time.Time `json:"deadline"`

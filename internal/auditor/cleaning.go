@@ -158,7 +158,7 @@ func (h cleanerHost) ExpireSlots(ctx context.Context, rows map[segment.Chain][]s
 			spans[c] = append(spans[c], deadSpan{last: seq})
 		}
 	}
-	_, err := h.recordSlots(ctx, spans, urgent)
+	_, err := h.recordSlots(ctx, spans, deadFinding{purge: urgent})
 	return err
 }
 

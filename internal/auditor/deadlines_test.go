@@ -167,6 +167,27 @@ func TestDeletedRowsLeaveTheBucket(t *testing.T) {
 	}
 }
 
+func TestTimeWithoutAnAuditorDoesNotPostponeTheDeadline(t *testing.T) {
+	for name, stalled := range map[string][]segment.Consumer{"pack": nil, "slot": {{Name: "stalled"}}} {
+		t.Run(name, func(t *testing.T) {
+			x := audittest.New(t, memstore.Options{})
+			x.Consumers = stalled
+			e, cfg := newErasure(x, 256), auditor.Config{}
+			e.audit(cfg)
+			due := x.Clock.Now().Add(auditor.DefaultGCMaxAge)
+			e.remove()
+			x.Clock.Advance(auditor.DefaultGCMaxAge - 2*time.Hour)
+			if dead := e.audit(cfg).Dead; len(e.holders()) == 0 || due.Sub(dead.NextDeadline).Abs() > time.Second {
+				t.Fatalf("stored in %v and reported as %+v, want the deadline %v", e.holders(), dead, due)
+			}
+			x.Clock.Advance(2 * time.Hour)
+			if e.audit(cfg); len(e.holders()) > 0 {
+				t.Errorf("still stored in %v after the deadline", e.holders())
+			}
+		})
+	}
+}
+
 func TestFrequentTrimsDoNotPostponeTheDeadline(t *testing.T) {
 	x := audittest.New(t, memstore.Options{})
 	x.Slot(audittest.Write{Stream: "gone", Rows: 40, Size: 256})

@@ -28,6 +28,8 @@ type deadFinding struct {
 	atLeast int64 // a lower bound of the total
 	exact   bool  // atLeast was measured and replaces the total
 	purge   bool  // the deadline is now
+	// deleted is when the rows were deleted, if that is known. The deadline counts from it.
+	deleted time.Time
 }
 
 // GCMaxAge is the effective Config.GCMaxAge.
@@ -37,6 +39,9 @@ func (a *Auditor) GCMaxAge() time.Duration { return a.cfg.GCMaxAge }
 func planRecord(d catalog.DeadBytes, f deadFinding, now time.Time, maxAge time.Duration) catalog.DeadBytes {
 	if d.Since.IsZero() {
 		d.Since = now
+	}
+	if !f.deleted.IsZero() && f.deleted.Before(d.Since) {
+		d.Since = f.deleted
 	}
 	if due := d.Since.Add(maxAge); d.Deadline.IsZero() || due.Before(d.Deadline) {
 		d.Deadline = due

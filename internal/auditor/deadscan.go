@@ -76,7 +76,7 @@ func (a *Auditor) scanDead(ctx context.Context, renew func() error) error {
 	if err != nil || len(spans) == 0 {
 		return err
 	}
-	_, failed := a.recordSlots(ctx, spans, false)
+	_, failed := a.recordSlots(ctx, spans, deadFinding{})
 	jobs := pendingJobs{}
 	failed = cmp.Or(failed, a.retireSlotLeftovers(ctx, jobs, renew))
 	if trimmed {

@@ -102,14 +102,18 @@ func (d *deletions) cut(r *catalog.Ref, bytes int64) {
 	}
 }
 
-// recordDeletions writes the records of a finished pass.
-func (a *Auditor) recordDeletions(ctx context.Context, d *deletions) error {
+// recordDeletions writes the records of a finished pass over at least one marker. A delete arms
+// its marker as due at once, so time without an auditor does not postpone the deadlines.
+func (a *Auditor) recordDeletions(ctx context.Context, d *deletions, served ...catalog.Marker) error {
+	deleted := slices.MinFunc(served, func(x, y catalog.Marker) int { return x.Due.Compare(y.Due) }).Due
 	// A settle may have dropped the deleted rows before the teardown saw their refs, so
 	// the slots that hold them are derived from the streams too.
 	err := a.newLocator().addSpans(ctx, d.spans, sortedValues(d.streams))
-	_, slotErr := a.recordSlots(ctx, d.spans, false)
+	_, slotErr := a.recordSlots(ctx, d.spans, deadFinding{deleted: deleted})
 	return errors.Join(err, slotErr, forEach(ctx, a.cfg.Concurrency, slices.Sorted(maps.Keys(d.objects)), func(key string) error {
-		return a.recordDead(ctx, key, d.objects[key])
+		f := d.objects[key]
+		f.deleted = deleted
+		return a.recordDead(ctx, key, f)
 	}))
 }
 
@@ -122,8 +126,8 @@ func sortedValues[V any](m map[string]V) []V {
 }
 
 // recordSlots records, for each chain, the last stored slot that holds one of its spans.
-// It reports whether any chain has such a slot.
-func (a *Auditor) recordSlots(ctx context.Context, spans map[segment.Chain][]deadSpan, purge bool) (stored bool, err error) {
+// It adds the sizes to f, and reports whether any chain has such a slot.
+func (a *Auditor) recordSlots(ctx context.Context, spans map[segment.Chain][]deadSpan, f deadFinding) (stored bool, err error) {
 	chains := map[string]segment.Chain{}
 	for c := range spans {
 		chains[c.String()] = c
@@ -132,7 +136,8 @@ func (a *Auditor) recordSlots(ctx context.Context, spans map[segment.Chain][]dea
 		id, bytes, err := a.lastSlotWith(ctx, c, spans[c])
 		if err == nil && id != 0 {
 			stored = true
-			err = a.recordDead(ctx, segment.SlotKey(c, id), deadFinding{added: bytes, atLeast: unmeasured, purge: purge})
+			f.added, f.atLeast = bytes, unmeasured
+			err = a.recordDead(ctx, segment.SlotKey(c, id), f)
 		}
 		if err != nil {
 			return false, err

@@ -181,7 +181,7 @@ func (a *Auditor) runTeardown(ctx context.Context) (int, error) {
 			done++
 		}
 	}
-	return done, a.recordDeletions(ctx, deleted)
+	return done, a.recordDeletions(ctx, deleted, markers...)
 }
 
 // markersOf pages all markers of a duty.

@@ -55,7 +55,7 @@ func (a *Auditor) runPurges(ctx context.Context) (int, error) {
 		a.unmeet(m.MarkerRef) // it is polled until the rows are deleted
 		names[i], errs[i] = p.add(ctx, l, m)
 	}
-	if _, err = p.recordSlots(ctx, p.spans, true); err == nil {
+	if _, err = p.recordSlots(ctx, p.spans, deadFinding{purge: true}); err == nil {
 		err = p.checkSuccessors(ctx, l.epochs)
 	}
 	var keptSlots lostrows.Contents

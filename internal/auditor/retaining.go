@@ -30,7 +30,7 @@ func (a *Auditor) reclaimOne(ctx context.Context, m catalog.Marker) error {
 	const name = string(catalog.DutyReclaim)
 	deleted := a.newDeletions()
 	r, err := reap.NewReclaimer(deleted, a.Classes, a.del).RunOnce(ctx, m)
-	err = errors.Join(err, a.recordDeletions(ctx, deleted))
+	err = errors.Join(err, a.recordDeletions(ctx, deleted, m))
 	a.ledger.count(name, "refs retired", r.Retired)
 	a.ledger.count(name, "refs straddling", r.Straddling)
 	if err != nil {
