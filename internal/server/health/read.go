@@ -173,7 +173,7 @@ func (r *reading) backlogs(ctx context.Context) error {
 	}
 	r.Dead = catalog.SumDead(dead, r.Time)
 	if len(dead) > 0 {
-		schedule, err := ReadSchedule(ctx, r.node.Catalog)
+		schedule, err := readScheduleOf(ctx, r.node.Catalog, dead)
 		if err != nil {
 			return err
 		}

@@ -2,6 +2,7 @@ package health
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/harness/memory"
+	"github.com/strandline/strandline/internal/streams/erasure"
 )
 
 const (
@@ -85,6 +87,31 @@ func TestALowerGraceKeepsEarlierDeadlines(t *testing.T) {
 			t.Errorf("after the %s change: %+v, want the deadline of the receipt", name, r)
 		}
 	}
+}
+
+func TestUsageFollowsAReadGraceThatTheSettingsHaveForgotten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cat, purged := t.Context(), memory.New(memory.Options{Clock: time.Now}), time.Now()
+		dead := catalog.DeadBytes{Key: numberedPack(2), Bytes: 7, Since: purged, Deadline: purged}
+		_, err := cat.Init(ctx, uuid.New())
+		if err = errors.Join(err, cat.Arm(ctx, catalog.DutyDeadBytes, dead.ID(), "", 0)); err != nil {
+			t.Fatal(err)
+		}
+		for _, grace := range []time.Duration{time.Hour, time.Second, 2 * time.Second} {
+			_, err := cat.SetReadGrace(ctx, grace)
+			if err = errors.Join(err, cat.Audit(ctx, "grace", "read-grace", "set to "+grace.String())); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Hour + time.Second)
+		}
+		b, err := ReadBucketUsage(ctx, numberedSizes{cat, 2}, Stored{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if want := (Removal{LeavesBy: purged.Add(erasure.RemovalTime(time.Hour)).UTC()}); b.Deleted.Removal != want {
+			t.Errorf("got %+v, want %+v", b.Deleted.Removal, want)
+		}
+	})
 }
 
 func TestEveryPauseIsExplained(t *testing.T) {

@@ -52,6 +52,15 @@ func (s Schedule) WithPastGraces(ctx context.Context, cat catalog.Inspector, sin
 	return s, nil
 }
 
+// readScheduleOf returns a schedule that allows for every read grace since the first of the deadlines.
+func readScheduleOf(ctx context.Context, cat catalog.Catalog, dead []catalog.DeadObject) (Schedule, error) {
+	s, err := ReadSchedule(ctx, cat)
+	if err != nil {
+		return Schedule{}, err
+	}
+	return s.WithPastGraces(ctx, cat, earlierDeadline(catalog.SumDead(dead, s.Now).NextDeadline, s.Now))
+}
+
 func readGraceOf(e catalog.AuditRow) (_ time.Duration, ok bool) {
 	if e.Kind != "grace" || e.Subject != "read-grace" {
 		return 0, false

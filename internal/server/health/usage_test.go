@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/google/uuid"
+
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/catalog/statetable"
@@ -72,10 +74,6 @@ func (c numberedSizes) ObjectSizes(_ context.Context, prefix, after string, limi
 	return page, nil
 }
 
-func (numberedSizes) Settings(context.Context) (catalog.Settings, error) {
-	return catalog.Settings{}, nil
-}
-
 func TestUsageKeepsOnlyTheLargestEntries(t *testing.T) {
 	const count, limit = 5 * usagePage, 10
 	u, err := ReadUsage(t.Context(), numberedSizes{count: count}, UsageQuery{Depth: 1, Limit: limit}, []string{""}, "")
@@ -100,6 +98,9 @@ func TestUsageKeepsOnlyTheLargestEntries(t *testing.T) {
 func TestBucketUsageJoinsPagesOrFails(t *testing.T) {
 	const count, deadBytes = usagePage + 101, 7
 	ctx, cat := t.Context(), memory.New(memory.Options{Clock: time.Now})
+	if _, err := cat.Init(ctx, uuid.New()); err != nil {
+		t.Fatal(err)
+	}
 	for i := 1; i <= count; i++ {
 		dead := catalog.DeadBytes{Key: numberedPack(i), Bytes: deadBytes, Since: time.Now(), Deadline: time.Now()}
 		if err := errors.Join(cat.Arm(ctx, catalog.DutyReapCheck, dead.Key, segment.ClassStandard, 0), cat.Arm(ctx, catalog.DutyDeadBytes, dead.ID(), "", 0)); err != nil {
@@ -176,7 +177,7 @@ func TestAuditorsShareOneBoundedRecordOfWork(t *testing.T) {
 
 func TestANewDeleteInASlotIsNoSecondCopy(t *testing.T) {
 	var s bucketScan
-	s.addSlots(slotBytes{unreferenced: 100, deleted: 5}, []catalog.DeadBytes{{Bytes: 30, Deadline: time.Now()}})
+	s.addSlots(slotBytes{unreferenced: 100, deleted: 5}, []catalog.DeadObject{{DeadBytes: catalog.DeadBytes{Bytes: 30, Deadline: time.Now()}}})
 	if s.Copies.Bytes != 70 || s.Deleted.Bytes != 35 || s.Deleted.UnscheduledBytes != 5 {
 		t.Errorf("copies %+v, deleted %+v", s.Copies, s.Deleted)
 	}

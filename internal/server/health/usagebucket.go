@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -80,8 +81,9 @@ type bucketScan struct {
 	// unrecorded means that no auditor has run since a rebuild, so deleted rows have neither a ref nor a dead-bytes record.
 	unrecorded bool
 
-	dead, reaps, trims *keyCursor[catalog.Marker]
-	slotRefs           *keyCursor[catalog.ObjectSize]
+	dead         []catalog.DeadObject
+	reaps, trims *keyCursor[catalog.Marker]
+	slotRefs     *keyCursor[catalog.ObjectSize]
 }
 
 // ReadBucketUsage adds all else that the buckets hold to the live data. It reads only the catalog.
@@ -89,7 +91,7 @@ type bucketScan struct {
 func ReadBucketUsage(ctx context.Context, cat catalog.Catalog, live Stored) (*BucketUsage, error) {
 	s := bucketScan{
 		cat: cat, slotRefs: objectCursor(cat, segment.SegPrefix, sharedObjectsPage),
-		dead: markerCursor(cat, catalog.DutyDeadBytes), reaps: markerCursor(cat, catalog.DutyReapCheck), trims: markerCursor(cat, catalog.DutyTrimCheck),
+		reaps: markerCursor(cat, catalog.DutyReapCheck), trims: markerCursor(cat, catalog.DutyTrimCheck),
 	}
 	if err := s.run(ctx); err != nil {
 		return nil, fmt.Errorf("read the sizes of objects: %w", err)
@@ -100,8 +102,11 @@ func ReadBucketUsage(ctx context.Context, cat catalog.Catalog, live Stored) (*Bu
 	return &s.BucketUsage, nil
 }
 
-func (s *bucketScan) run(ctx context.Context) error {
-	schedule, err := ReadSchedule(ctx, s.cat)
+func (s *bucketScan) run(ctx context.Context) (err error) {
+	if s.dead, err = catalog.DeadObjects(ctx, s.cat, ""); err != nil {
+		return err
+	}
+	schedule, err := readScheduleOf(ctx, s.cat, s.dead)
 	if err != nil {
 		return err
 	}
@@ -121,7 +126,7 @@ func (s *bucketScan) run(ctx context.Context) error {
 	}
 	s.unrecorded = generation > 0 && s.measured.RecordsAt.IsZero()
 	err = s.addChains(ctx)
-	return cmp.Or(err, s.dead.err, s.reaps.err, s.trims.err, s.slotRefs.err)
+	return cmp.Or(err, s.reaps.err, s.trims.err, s.slotRefs.err)
 }
 
 // addSettled adds the stream objects or the packs. Each has a ref, a reap-check or both.
@@ -131,7 +136,7 @@ func (s *bucketScan) addSettled(ctx context.Context, prefix string, page int) er
 	addUnreferenced := func(m *catalog.Marker) {
 		size, known := sizes[hashKey(m.ID)]
 		if !known {
-			size = max(average, s.deadIn(ctx, m.ID).Bytes)
+			size = max(average, s.deadIn(m.ID).Bytes)
 			s.Deleted.UnmeasuredObjects++
 		}
 		deadline := m.Due
@@ -147,17 +152,27 @@ func (s *bucketScan) addSettled(ctx context.Context, prefix string, page int) er
 				addUnreferenced(m)
 			}
 		})
-		s.addReferenced(o, s.deadIn(ctx, o.Key), sizes[hashKey(o.Key)])
+		s.addReferenced(o, s.deadIn(o.Key), sizes[hashKey(o.Key)])
 	})
 	s.reaps.each(ctx, prefix, addUnreferenced)
 	return objects.err
 }
 
-func (s *bucketScan) deadIn(ctx context.Context, key string) catalog.DeadBytes {
-	if records := deadRecords(ctx, s.dead, key+" "); len(records) > 0 {
-		return records[0]
+func (s *bucketScan) findDead(key string) (index int, found bool) {
+	return slices.BinarySearchFunc(s.dead, key, func(o catalog.DeadObject, key string) int { return cmp.Compare(o.Key, key) })
+}
+
+func (s *bucketScan) deadIn(key string) catalog.DeadBytes {
+	if i, found := s.findDead(key); found {
+		return s.dead[i].DeadBytes
 	}
 	return catalog.DeadBytes{}
+}
+
+func (s *bucketScan) deadUnder(prefix string) []catalog.DeadObject {
+	from, _ := s.findDead(prefix)
+	to, _ := s.findDead(prefix + afterKeys)
+	return s.dead[from:to]
 }
 
 // addReferenced adds what a settled object has besides its live rows. measured is 0 if it is unknown.

@@ -64,22 +64,6 @@ func objectCursor(cat catalog.Sizer, prefix string, limit int) *keyCursor[catalo
 	}
 }
 
-// deadRecords returns the dead-bytes records with a prefix, merged by key as catalog.DeadObjects does.
-func deadRecords(ctx context.Context, markers *keyCursor[catalog.Marker], prefix string) (out []catalog.DeadBytes) {
-	markers.each(ctx, prefix, func(m *catalog.Marker) {
-		d, err := catalog.ParseDeadBytes(m.ID)
-		if err != nil {
-			return // its own task fails, which status reports
-		}
-		if len(out) == 0 || out[len(out)-1].Key != d.Key {
-			out = append(out, d)
-		}
-		merged := &out[len(out)-1]
-		merged.Bytes, merged.Deadline = max(merged.Bytes, d.Bytes), earlierDeadline(merged.Deadline, d.Deadline)
-	})
-	return out
-}
-
 // earlierDeadline ignores a if it is zero.
 func earlierDeadline(a, b time.Time) time.Time {
 	if a.IsZero() || b.Before(a) {

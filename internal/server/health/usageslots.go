@@ -56,17 +56,18 @@ func (s *bucketScan) addChains(ctx context.Context) error {
 		if epoch := catalog.EpochIn(epochs, c.Epoch); epoch != nil && len(epoch.Buckets) > 1 {
 			s.Copies.addBytes(sum.total * int64(len(epoch.Buckets)-1))
 		}
-		s.addSlots(sum, deadRecords(ctx, s.dead, segment.SlotPrefix(c.Chain)))
+		s.addSlots(sum, s.deadUnder(segment.SlotPrefix(c.Chain)))
 	}
 	return nil
 }
 
 // addSlots uses a chain's dead-bytes records to tell deleted rows from compacted ones.
-func (s *bucketScan) addSlots(sum slotBytes, records []catalog.DeadBytes) {
+func (s *bucketScan) addSlots(sum slotBytes, records []catalog.DeadObject) {
 	s.Metadata.addBytes(sum.metadata)
 	s.addDeleted(sum.expired, s.Time.Add(s.grace), s.schedule.LeavesBy(s.Time))
 	rest := sum.unreferenced + sum.deleted
-	for _, d := range records {
+	for i := range records {
+		d := &records[i]
 		recorded := min(rest, d.Bytes)
 		s.addRewritten(recorded, d.Deadline)
 		rest -= recorded
