@@ -11,8 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/assign"
@@ -67,13 +65,9 @@ func openAuto(ctx context.Context, o Options, b absorb.Bucket) (*Writer, error) 
 	if err != nil {
 		return nil, err
 	}
-	id := uuid.New()
-	if o.Config.WAL.NewUUID != nil {
-		id = o.Config.WAL.NewUUID(o.Dir)
-	}
 	w := &Writer{opts: o, shards: map[segment.Shard]*shardLog{}, over: make(chan struct{})}
 	w.auto = &assigner{
-		w: w, id: id.String(), chains: o.Catalog, bucket: b, limits: newLimits(o), lock: lock, rounds: newRounds(o),
+		w: w, id: o.newID(o.Dir).String(), chains: o.Catalog, bucket: b, limits: newLimits(o), lock: lock, rounds: newRounds(o),
 		started: make(chan error, 1), leave: make(chan struct{}, 1), left: make(chan struct{}), stopped: make(chan struct{}),
 		trust: trust{heard: leasePeriod{Life: assign.Trust, Now: time.Now}}, prober: assign.NewProber(o.Network),
 	}

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/google/uuid"
-
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
@@ -23,14 +21,8 @@ func newMirrorSender(o Options, heartbeats *lostcommits.Heartbeats) *mirroring.S
 	sender := mirroring.NewSender(mirroring.SenderOptions{
 		Catalog: o.Catalog, Table: o.mirror, Classes: o.Classes, Witness: o.witness, Heartbeats: heartbeats, Logger: o.Logger, Now: o.Now,
 		Rate: cfg.MirrorRate, MaxBytes: cfg.MirrorMax, MaxDelay: min(cfg.SharedWindow, DefaultSharedWindow), BatchWindow: cfg.WAL.BatchWindow,
-		Backoff: func(tries int, failed error) time.Duration { return backoff(cfg, tries, failed) },
-		NewKeyID: func() mirrortable.KeyID {
-			id := uuid.New()
-			if named := cfg.WAL.NewUUID; named != nil {
-				id = named(o.Dir)
-			}
-			return id
-		},
+		Backoff:  func(tries int, failed error) time.Duration { return backoff(cfg, tries, failed) },
+		NewKeyID: func() mirrortable.KeyID { return o.newID(o.Dir) },
 	})
 	if o.unchecked {
 		sender.NotePoll(witness.ErrUnchecked)

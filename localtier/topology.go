@@ -71,11 +71,16 @@ func newShardWithoutDir(ctx context.Context, o Options, shard segment.Shard) (*s
 	}
 	o.mirror = o.Catalog.Mirror()
 	s := newShard(o, absorb.Bucket{Set: set, Class: o.Topology.Class}, shard, newLimits(o))
-	s.owner = uuid.New() // of this act: nothing resumes it
-	if named := o.Config.WAL.NewUUID; named != nil {
-		s.owner = named("owner of " + s.chain.String())
-	}
+	s.owner = o.newID("owner of " + s.chain.String()) // of this act: nothing resumes it
 	return s, nil
+}
+
+// newID returns a random ID, unless the configuration supplies the IDs.
+func (o Options) newID(purpose string) segment.UUID {
+	if named := o.Config.WAL.NewUUID; named != nil {
+		return named(purpose)
+	}
+	return uuid.New()
 }
 
 func (s *shardLog) closeChain(ctx context.Context, preempt bool) (catalog.ChainRow, error) {

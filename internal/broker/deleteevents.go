@@ -139,7 +139,10 @@ func (s streamSet) has(name string) bool {
 func (s streamSet) overlaps(other streamSet) bool { return s.has(other.name) || other.has(s.name) }
 
 func (s streamSet) contains(other streamSet) bool {
-	return s.has(other.name) && (s.isPrefix || !other.isPrefix)
+	if other.isPrefix && !s.isPrefix {
+		return false
+	}
+	return s.has(other.name)
 }
 
 // streams reports false if the event does not name them.

@@ -65,6 +65,6 @@ func (s *Session) obstacleOf(ctx context.Context, stream string) error {
 	case h.owner != "" || h.state == heldByNobody:
 		return &localtier.NotOwnerError{Stream: stream, Shard: s.ChainOf(stream).Shard, Owner: h.owner}
 	default:
-		return RefuseDelete(h.chain.Shard, h.obstacle())
+		return refuseDelete(h.chain.Shard, h.obstacle())
 	}
 }

@@ -184,7 +184,7 @@ func (h holder) obstacle() string {
 	}
 }
 
-// RefuseDelete returns the ErrUnpublished of a shard, given the cause and its remedy.
-func RefuseDelete(shard segment.Shard, why string) error {
+// refuseDelete returns the ErrUnpublished of a shard, given the cause and its remedy.
+func refuseDelete(shard segment.Shard, why string) error {
 	return fmt.Errorf("%w: nothing was deleted from shard %d: %s", ErrUnpublished, shard, why)
 }

@@ -169,7 +169,7 @@ func (s *Session) awaitTakeover(ctx context.Context, h holder, resharding bool, 
 	} else if expected, err := s.hasSuccessor(ctx, h); err != nil {
 		return err
 	} else if !expected {
-		return RefuseDelete(h.chain.Shard, why)
+		return refuseDelete(h.chain.Shard, why)
 	}
 	for time.Now().Before(deadline) {
 		if err := wakeup.Sleep(ctx, max(latePoll, s.opts.MinPoll)); err != nil {
