@@ -51,3 +51,18 @@ func TestATrimThatOutlivesItsStreamIsForgotten(t *testing.T) {
 		}
 	}
 }
+
+func TestALaterCopyCanHaveSeveralChunks(t *testing.T) {
+	recorded := &span{first: 94, last: 150, key: "obj/4c0/topics=2Fb=2F0/00000001.000000000000005e~00000002"}
+	delayed, later := &piece{Tally: segment.Tally{First: 67, Last: 105}, object: &object{revision: 1}}, &object{revision: 3}
+	for second, kept := range map[segment.Seq]bool{100: true, 101: false} {
+		rows := &track{pieces: []*piece{
+			{Tally: segment.Tally{First: second, Last: 200}, object: later},
+			delayed,
+			{Tally: segment.Tally{First: 94, Last: 99}, object: later},
+		}}
+		if got := rows.keptLater(recorded, delayed); got != kept {
+			t.Errorf("with a second chunk from %d, kept is %t", second, got)
+		}
+	}
+}

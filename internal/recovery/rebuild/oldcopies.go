@@ -76,12 +76,15 @@ func (r *run) oldCopyIn(t *track) *object {
 // keptLater reports whether a later revision than the span's still has every row that p has of it.
 // The span's object was then replaced, not lost, and had cleaned none of them. p can be a delayed upload.
 func (t *track) keptLater(s *span, p *piece) bool {
-	first, last := max(s.first, p.First), min(s.last, p.Last)
-	return slices.ContainsFunc(t.pieces, func(later *piece) bool {
+	var kept intervals
+	for _, later := range t.pieces {
 		isLater := later.object != nil && later.object.revision > revisionOf(s.key)
 		isWhole := !later.corrupt && !later.codec.HasGaps()
-		return isLater && isWhole && later.First <= first && last <= later.Last
-	})
+		if isLater && isWhole {
+			kept = append(kept, interval{later.First, later.Last + 1})
+		}
+	}
+	return len(kept.merged().gaps(interval{max(s.first, p.First), min(s.last, p.Last) + 1})) == 0
 }
 
 func (o *object) mayHaveBeenDeleted(condemned segment.ID) bool {
