@@ -43,6 +43,26 @@ func rowsOf(payloads ...string) []segment.Row {
 	return out
 }
 
+func TestATokenFromAFileIsTrimmedOrRefusedAtOnce(t *testing.T) {
+	n := &hosts{}
+	n.set("a", ok())
+	appendWith := func(token string) error {
+		c := n.client(t, Config{Token: func(context.Context) (string, error) { return token, nil }})
+		_, err := c.Append(t.Context(), "s", rowsOf("one", "two"), AppendOptions{})
+		return err
+	}
+	err := appendWith("secret\nentry\n")
+	if err == nil || errors.Is(err, ErrUnknown) || !strings.Contains(err.Error(), "Config.Token") || strings.Contains(err.Error(), "secret") {
+		t.Fatalf("a token of two lines: %v", err)
+	}
+	if err := appendWith("secret\r\n"); err != nil {
+		t.Fatal(err)
+	}
+	if sent := n.requests(); len(sent) != 1 || sent[0].Header.Get("Authorization") != "Bearer secret" {
+		t.Errorf("%d requests, the first with %v", len(sent), sent[0].Header)
+	}
+}
+
 // TestAppendWire: what an append looks like, and its answer.
 func TestAppendWire(t *testing.T) {
 	n := &hosts{}

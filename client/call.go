@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"unicode"
 )
 
 // maxAnswer bounds an answer that is a document: 10,000 consumers, many times over.
@@ -189,6 +190,10 @@ func (c *Client) token(ctx context.Context) (string, error) {
 	token, err := c.cfg.Token(ctx)
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", errToken, err)
+	}
+	token = strings.TrimSpace(token)
+	if strings.ContainsFunc(token, unicode.IsControl) {
+		return "", fmt.Errorf("%w: Config.Token returned several lines or a control character; return only the token", errToken)
 	}
 	return token, nil
 }

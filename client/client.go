@@ -50,6 +50,7 @@ type Config struct {
 	// the standard transport with more idle connections. Its redirects are not followed.
 	HTTP *http.Client
 	// Token gives the bearer token of each attempt; an empty one sends none. Default: none.
+	// White space around it is ignored, such as the newline of a token's file.
 	// Concurrent appends share a request only if it returns the same token for their contexts.
 	Token func(ctx context.Context) (string, error)
 	// Patience is how long a call goes on while no server answers, none says who the owner is, or
