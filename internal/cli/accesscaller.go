@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/strandline/strandline/internal/cli/direct"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/server/tlsfiles"
 )
@@ -131,7 +132,7 @@ func (g guardedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		if r.Body != nil {
 			_ = r.Body.Close() // as the interface asks; nothing was read of it
 		}
-		return nil, errPlainToken
+		return nil, direct.CredentialsError{Err: errPlainToken}
 	}
 	return g.Transport.RoundTrip(r)
 }

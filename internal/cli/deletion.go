@@ -46,8 +46,8 @@ func (d deletion) run(ctx context.Context, via *route) error {
 		if served {
 			return cause
 		}
-		// Such a writer is healthy, so not even --force takes its shards.
-		if direct.RefusesToken(cause) && !d.dryRun {
+		// Such a writer may well be healthy, so not even --force takes its shards.
+		if direct.NeedsCredentials(cause) && !d.dryRun {
 			return fmt.Errorf("nothing was deleted from shard %d: %w", elsewhere.Shard, refusedBy(elsewhere.Owner, cause))
 		}
 		via.Session.NoteUnreachable(elsewhere.Owner, cause)

@@ -140,7 +140,7 @@ func (a *kafkaCommands) withCoordinator(ctx context.Context, tg target, name str
 					return err
 				}
 				tried[o.Owner], unasked = true, fmt.Errorf("cannot query the writer at %s: %w", o.Owner, err)
-				if direct.RefusesToken(err) {
+				if direct.NeedsCredentials(err) {
 					refusal = refusedBy(o.Owner, err)
 				}
 			}

@@ -174,6 +174,28 @@ func TestDirectCommandsDoNotNarrowToALimitedTokenSilently(t *testing.T) {
 	}
 }
 
+func TestAMistakeInItsOwnCredentialsNeverMakesADeleteTakeAShard(t *testing.T) {
+	t.Parallel()
+	k, m, dir := newKeyring(t, "root append,read,admin"), newMutual(t), t.TempDir()
+	up := startUp(t, dir, "--token-file", k.file, "--tls-cert", m.cert, "--tls-key", m.key, "--tls-client-ca", m.ca.File, "--segment-age", "1h")
+	token := []string{"--token-from", k.from("root")}
+	right := with(m.callingFlags, token...)
+	cli(t, "row\n", with([]string{"append", "s", "--server", up.url}, right...)...).want(t, exitOK)
+	for flag, flags := range map[string][]string{
+		"--token-from":  with(m.callingFlags, "--token-from", filepath.Join(dir, "missing")),
+		"--ca":          with(token, "--client-cert", m.myCert, "--client-key", m.myKey),
+		"--client-cert": with(token, "--ca", m.ca.File),
+	} {
+		for _, args := range []string{"rm s --force", "rm --prefix s --yes --force", "trim s 2"} {
+			r := cli(t, "", with(with(strings.Fields(args), "--dir", dir), flags...)...)
+			if r.code == exitOK || !strings.Contains(r.err, flag) || strings.Contains(r.err, "cannot be reached (") {
+				t.Fatalf("%s with a wrong %s: exit %d: %s", args, flag, r.code, r.err)
+			}
+		}
+	}
+	cli(t, "", with([]string{"cat", "s", "--server", up.url}, right...)...).want(t, exitOK, "row")
+}
+
 func TestKeyFieldNamesTheStreamsThatWereRefused(t *testing.T) {
 	t.Parallel()
 	k := newKeyring(t, "team append --streams team/")

@@ -135,15 +135,18 @@ func (a *rowCommands) withStreamOwner(ctx context.Context, tg target, stream str
 		if !errors.Is(err, client.ErrUnpublished) {
 			return err
 		}
-		if direct.RefusesToken(cause) {
+		if direct.NeedsCredentials(cause) {
 			return refusedBy(o.Owner, cause)
 		}
 		return fmt.Errorf("%w; cannot query the writer at %s: %s", err, o.Owner, cause.Error())
 	})
 }
 
-// refusedBy replaces an error about unpublished rows, if only the token keeps a command from their writer.
+// refusedBy replaces an error about unpublished rows, if only its credentials keep a command from their writer.
 func refusedBy(writer string, cause error) error {
+	if _, unsent := errors.AsType[direct.CredentialsError](cause); unsent {
+		return fmt.Errorf("cannot call the writer at %s: %w", writer, cause)
+	}
 	return fmt.Errorf("the writer at %s refused the request: %w", writer, cause)
 }
 

@@ -2,8 +2,10 @@ package direct
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -56,7 +58,7 @@ func (r *Router) Local() (*client.Client, error) {
 func (r *Router) Admin(ctx context.Context, owner string, f func(*client.Client) error) (served bool, err error) {
 	cfg, err := r.Caller()
 	if err != nil {
-		return false, err
+		return false, CredentialsError{err}
 	}
 	cfg.URL = strings.TrimSuffix(owner, "/")
 	if _, err := r.probe(ctx, cfg, cfg.URL, access.Admin); err != nil {
@@ -84,8 +86,32 @@ func (u asLocalUser) RoundTrip(r *http.Request) (*http.Response, error) {
 // ErrNeedsToken means that a writer responds, but refuses the command's token.
 var ErrNeedsToken = errors.New("it requires a token")
 
-// RefusesToken reports whether a writer that Admin could not use is healthy, and only needs another token.
-func RefusesToken(cause error) bool { return broker.IsAny(cause, ErrNeedsToken, client.ErrForbidden) }
+// CredentialsError means that the command's own token or TLS settings keep it from calling a writer.
+type CredentialsError struct{ Err error }
+
+func (e CredentialsError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e CredentialsError) Unwrap() error { return e.Err }
+
+// NeedsCredentials reports whether Admin failed for lack of the right credentials. That is no
+// evidence that the writer is down.
+func NeedsCredentials(cause error) bool {
+	_, unusable := errors.AsType[CredentialsError](cause)
+	return unusable || broker.IsAny(cause, ErrNeedsToken, client.ErrForbidden)
+}
+
+// explainUnanswered tells a failed TLS handshake from a writer that does not respond.
+func (r *Router) explainUnanswered(err error) error {
+	op, onSocket := errors.AsType[*net.OpError](err)
+	if isAlert := onSocket && op.Op == "remote error"; isAlert {
+		return CredentialsError{fmt.Errorf("%w; check --client-cert and --client-key", err)}
+	}
+	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
+		return CredentialsError{r.Explain(err)}
+	}
+	return r.Explain(err)
+}
 
 // probe checks that a writer responds in time and accepts the token. After a crash, a server of
 // another deployment may be listening at its address. With the read scope, it also reports a limited token.
@@ -98,14 +124,14 @@ func (r *Router) probe(ctx context.Context, cfg client.Config, address, scope st
 	}
 	if cfg.Token != nil {
 		if token, err := cfg.Token(ctx); err != nil {
-			return false, err
+			return false, CredentialsError{err}
 		} else if token != "" {
 			req.Header.Set("Authorization", "Bearer "+token)
 		}
 	}
 	resp, err := cfg.HTTP.Transport.RoundTrip(req)
 	if err != nil {
-		return false, r.Explain(err)
+		return false, r.explainUnanswered(err)
 	}
 	defer func() { _ = resp.Body.Close() }() // only the header matters
 	switch theirs := resp.Header.Get(httpapi.DeploymentHeader); {
@@ -116,6 +142,8 @@ func (r *Router) probe(ctx context.Context, cfg client.Config, address, scope st
 		return true, nil
 	case resp.StatusCode == http.StatusForbidden && scope != access.Read:
 		return false, fmt.Errorf("%w with the read and %s scopes; %s", ErrNeedsToken, scope, r.TokenHint)
+	case resp.StatusCode == http.StatusUnauthorized && req.Header.Get("Authorization") != "":
+		return false, fmt.Errorf("%w, and this one is unknown or has expired; %s", ErrNeedsToken, r.TokenHint)
 	case resp.StatusCode == http.StatusUnauthorized, resp.StatusCode == http.StatusForbidden:
 		return false, fmt.Errorf("%w with the %s scope; %s", ErrNeedsToken, scope, r.TokenHint)
 	case resp.StatusCode != http.StatusOK:
