@@ -85,7 +85,7 @@ func (a *deleteCommands) rmPrefix(ctx context.Context, tg target, f bulkDelete) 
 		text += " The purge is scheduled; see strandline status."
 	}
 	if done.Purging {
-		text += purgeNotice(done.Receipt)
+		text += a.purgeNotice(ctx, tg, done.Receipt)
 	}
 	return printResult(a.app, done, text)
 }
@@ -150,6 +150,6 @@ func (a *deleteCommands) trimBefore(ctx context.Context, tg target, stream strin
 	if err != nil {
 		return explainMissing(stream, err)
 	}
-	return a.printTrimmed(got, fmt.Sprintf("%s: nothing was deleted; the stream does not start with a row older than %s",
+	return a.printTrimmed(ctx, tg, got, fmt.Sprintf("%s: nothing was deleted; the stream does not start with a row older than %s",
 		printable.Name(stream), before.UTC().Format(time.RFC3339)))
 }

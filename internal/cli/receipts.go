@@ -12,7 +12,6 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/streams/erasure"
 )
@@ -36,55 +35,32 @@ func (a *app) checkReference(cmd *cobra.Command, purge bool, reference *string) 
 	return nil
 }
 
-// receiptNotice is the line that follows a result with a receipt.
-func receiptNotice(id string) string {
-	if id == "" {
+// receiptNotice returns the lines that follow a result with a receipt.
+func (a *app) receiptNotice(ctx context.Context, tg target, id string) string {
+	if id == "" || a.json {
 		return ""
 	}
-	return fmt.Sprintf("\nReceipt %s. To see when it is complete, run strandline receipts show %[1]s", id)
+	when := usualPurgeTime
+	// The delete has succeeded, so a receipt that cannot be read only makes the time less exact.
+	_ = a.withTarget(ctx, tg, node.ModeRead, func(c *client.Client) error {
+		found, err := c.FindReceipts(ctx, id)
+		if len(found) > 0 {
+			when = "by " + roundUp(found[0].Deadline).UTC().Format(time.RFC3339)
+		}
+		return err
+	})
+	return fmt.Sprintf("\nA running auditor removes the rows %s.\nReceipt %s. To see when it is complete, run strandline receipts show %[2]s", when, id)
 }
+
+const usualPurgeTime = "in about three read graces (see strandline grace)"
 
 // purgeNotice is receiptNotice for rm --purge, which also works below the format level of receipts.
-func purgeNotice(id string) string {
+func (a *app) purgeNotice(ctx context.Context, tg target, id string) string {
 	if id == "" {
-		return "\nThis purge has no receipt, because receipts need format level 0.7.0; see strandline upgrade."
+		return "\nA running auditor removes the rows " + usualPurgeTime + ".\n" +
+			"This purge has no receipt, because receipts need format level 0.7.0; see strandline upgrade."
 	}
-	return receiptNotice(id)
-}
-
-// deadlineAtServer returns the zero time if the receipt cannot be read, because its delete has succeeded anyway.
-func deadlineAtServer(ctx context.Context, c *client.Client, receipt string) time.Time {
-	if receipt == "" {
-		return time.Time{}
-	}
-	found, err := c.FindReceipts(ctx, receipt)
-	if err != nil {
-		return time.Time{}
-	}
-	if len(found) == 0 {
-		return time.Time{}
-	}
-	return found[0].Deadline
-}
-
-// deadlineInCatalog is deadlineAtServer for a direct delete.
-func deadlineInCatalog(ctx context.Context, s *broker.Session, receipt string) time.Time {
-	if receipt == "" {
-		return time.Time{}
-	}
-	page, err := s.Receipts(ctx, broker.ReceiptQuery{ID: receipt, Limit: 1})
-	if err != nil {
-		return time.Time{}
-	}
-	return page.Receipts[0].Deadline
-}
-
-// purgeTimeText completes "A running auditor removes the rows".
-func purgeTimeText(deadline time.Time) string {
-	if deadline.IsZero() {
-		return "in about three read graces (see strandline grace)"
-	}
-	return "by " + roundUp(deadline).UTC().Format(time.RFC3339)
+	return a.receiptNotice(ctx, tg, id)
 }
 
 func (a *deleteCommands) receiptsCommand() *cobra.Command {

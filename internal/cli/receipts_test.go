@@ -62,6 +62,7 @@ func TestReceiptsOfPurges(t *testing.T) {
 			if !strings.Contains(done.out, r.ID) || r.Rows != rows || r.RowsEstimated || showReceipt(t, r.ID, where...).Reference != reference {
 				t.Errorf("%s printed %q, and has the receipt %+v; want %d rows", command, done.out, r, rows)
 			}
+			done.want(t, exitOK, roundUp(r.Deadline).UTC().Format(time.RFC3339))
 			run("receipts show "+reference).want(t, exitOK, r.Deadline.Add(time.Second-1).Format(time.RFC3339))
 			if name == "direct" && r.RequestedBy != journal.LocalUser() {
 				t.Errorf("%s was requested by %q", command, r.RequestedBy)

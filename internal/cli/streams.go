@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -151,7 +150,7 @@ func (a *deleteCommands) trim(ctx context.Context, tg target, stream, below stri
 	if unchanged {
 		text = emptyTrimText(stream, below)
 	}
-	return printResult(a.app, deletedLine{lineOfStream(&s), unchanged, o.Purge, receipt}, text+receiptNotice(receipt))
+	return printResult(a.app, deletedLine{lineOfStream(&s), unchanged, o.Purge, receipt}, text+a.receiptNotice(ctx, tg, receipt))
 }
 
 // deletedLine is the result of trim or rm without --server.
@@ -183,15 +182,15 @@ func (a *deleteCommands) trimAt(ctx context.Context, at *clientFlags, stream, po
 	if err != nil {
 		return a.explainNoStream(stream, asked(err))
 	}
-	return a.printTrimmed(got, emptyTrimText(stream, pos))
+	return a.printTrimmed(ctx, target{at: at}, got, emptyTrimText(stream, pos))
 }
 
-func (a *deleteCommands) printTrimmed(got client.Trimmed, ifUnchanged string) error {
+func (a *deleteCommands) printTrimmed(ctx context.Context, tg target, got client.Trimmed, ifUnchanged string) error {
 	text := trimmedText(got.Stream, segment.Pos(got.LiveFrom))
 	if got.Unchanged {
 		text = ifUnchanged
 	}
-	return printResult(a.app, got, text+receiptNotice(got.Receipt))
+	return printResult(a.app, got, text+a.receiptNotice(ctx, tg, got.Receipt))
 }
 
 func (a *deleteCommands) rmCommand() *cobra.Command {
@@ -245,7 +244,6 @@ func (a *deleteCommands) rmCommand() *cobra.Command {
 
 func (a *deleteCommands) rm(ctx context.Context, tg target, stream string, o client.DeleteOptions) (err error) {
 	var got client.Trimmed
-	var deadline time.Time
 	var taken []segment.Shard
 	defer func() { a.reportTaken(taken) }()
 	d := deletion{
@@ -255,15 +253,11 @@ func (a *deleteCommands) rm(ctx context.Context, tg target, stream string, o cli
 			if taken = done.Taken; err != nil {
 				return fmt.Errorf("rm %s: %w", printable.Name(stream), err)
 			}
-			deadline = deadlineInCatalog(ctx, s, got.Receipt)
 			return nil
 		},
 		atServer: func(c *client.Client) (err error) {
-			if got, taken, err = c.DeleteWith(ctx, stream, o); err != nil {
-				return err
-			}
-			deadline = deadlineAtServer(ctx, c, got.Receipt)
-			return nil
+			got, taken, err = c.DeleteWith(ctx, stream, o)
+			return err
 		},
 	}
 	var s catalog.Stream
@@ -280,11 +274,10 @@ func (a *deleteCommands) rm(ctx context.Context, tg target, stream string, o cli
 	case o.Force && s.LiveFrom == segment.Pos{} && got.LiveFrom == client.Position{}:
 		text = fmt.Sprintf("Stream %q has no uploaded rows to delete. The delete is recorded for any others.", stream)
 	case o.Purge:
-		text = fmt.Sprintf("Deleted stream %q and scheduled its purge. A running auditor removes the rows %s.\n"+
-			"See strandline status. A stopped writer removes its local copies when it next runs.", stream, purgeTimeText(deadline))
+		text = fmt.Sprintf("Deleted stream %q and scheduled its purge; see strandline status. A stopped writer removes its local copies when it next runs.", stream)
 	}
 	if o.Purge {
-		text += purgeNotice(got.Receipt)
+		text += a.purgeNotice(ctx, tg, got.Receipt)
 	}
 	if tg.at.server != "" {
 		return printResult(a.app, got, text)

@@ -332,7 +332,7 @@ func (a *kafkaCommands) purgeTopic(ctx context.Context, tg target, name, referen
 		if err != nil {
 			return err
 		}
-		return printResult(a.app, done, fmt.Sprintf("Deleted topic %s and scheduled its purge.", name)+receiptNotice(done.Receipt))
+		return printResult(a.app, done, fmt.Sprintf("Deleted topic %s and scheduled its purge.", name)+a.receiptNotice(ctx, tg, done.Receipt))
 	})
 	return a.withRoute(ctx, tg, node.ModeWrite, purge, func(via *route) error {
 		here := func(s *broker.Session, _ []catalog.Topology) error {
