@@ -108,6 +108,7 @@ func (c fileCheck) faults(values []string, source string) (errs []error) {
 		err = errors.New("no such file; the value is hidden because it may be a token or a key, so check that it is a path")
 	}
 	for line := range strings.SplitSeq(err.Error(), "\n") {
+		line = strings.TrimPrefix(line, "--"+c.flags[0]+": ")
 		errs = append(errs, fmt.Errorf("--%s (%s): %s", strings.Join(c.flags, ", --"), source, line))
 	}
 	return errs

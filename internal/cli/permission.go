@@ -13,6 +13,6 @@ func permissionAdvice(err error) string {
 		return ""
 	}
 	uid, gid := os.Geteuid(), os.Getegid()
-	return fmt.Sprintf("\nThis process runs as user %d, group %d. Give that user access, for example with chown -R %d:%d on the data directory.\n"+
+	return fmt.Sprintf("\nThis process runs as user %d, group %d. Give that user access, for example with chown -R %d:%d on this file or the data directory.\n"+
 		"To read the data of a server under another account, join the directory's group instead.", uid, gid, uid, gid)
 }

@@ -55,7 +55,7 @@ func (a *diagnoseCommands) ready(ctx context.Context, r *readyFlags) error {
 	}
 	said, err := askReady(&http.Client{Transport: me.transport(&http.Transport{DisableKeepAlives: true})}, req)
 	if err != nil {
-		return &exitError{code: exitUnavailable, err: fmt.Errorf("%s is not ready: %w", u.Host, err)}
+		return &exitError{code: exitUnavailable, err: fmt.Errorf("%s is not ready: %w", u.Host, asked(err))}
 	}
 	if a.json {
 		return a.printJSON(map[string]string{"status": said})

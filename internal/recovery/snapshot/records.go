@@ -57,7 +57,7 @@ func (s *Source) readStamps(ctx context.Context) (first segment.Stamp, _ error) 
 		case err != nil:
 			return first, err
 		case !found:
-			return first, fmt.Errorf("%w: %s has no deployment ID object; check --store, or restore the bucket if it was emptied", ErrNoIdentity, store.Name())
+			return first, fmt.Errorf("%w: %s has no deployment ID object; check --store, start the first writer, or restore the bucket if it was emptied", ErrNoIdentity, store.Name())
 		case stamp.Rebuilding != "":
 			return first, witness.Rebuilding(store.Name())
 		case stamp.Deployment != first.Deployment || string(stamp.Class) != s.buckets[i].Class:

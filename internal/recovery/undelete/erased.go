@@ -55,7 +55,7 @@ func (j *job) applyErasures(ctx context.Context, x *index, deployment *client.Cl
 		j.step("The deployment has erased %s since the snapshot. The copy omits those.", printable.Count(int(erased), "row"))
 	}
 	if len(records) > 0 && records[0].LastErasure.After(x.manifest.Began.Add(-clockSlack)) {
-		j.warn("an erasure is newer than the snapshot, and could not search rows that were deleted at the time; " +
+		j.warn("an erasure may be newer than the snapshot, and could not search rows that were deleted at the time; " +
 			"if these rows were, repeat that erasure on the copy (see strandline receipts ls)")
 	}
 	return nil

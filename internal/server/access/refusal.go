@@ -45,7 +45,7 @@ func problemOf(v verdict, scope string) (p problem, challenge string) {
 		p.Detail = "unknown token: it may have been revoked, or belong to another deployment"
 		return p, realm + `, error="invalid_token"`
 	case malformed:
-		p.Detail = "send one header Authorization: Bearer TOKEN, or the token as the password of Basic authentication"
+		p.Detail = "the token is malformed or incomplete; send one header Authorization: Bearer TOKEN, or the token as the password of Basic authentication"
 		return p, realm + `, error="invalid_request"`
 	default:
 		p.Detail = "send Authorization: Bearer TOKEN with scope " + needs
