@@ -96,6 +96,11 @@ func TestConsoleShowsDeletes(t *testing.T) {
 	tab.Until(`!document.body.innerText.includes("logs/us/")`)
 	tab.Open(up.url + "/#stream?name=jobs/1")
 	tab.See("This stream was deleted on", byAddress, leaves)
+	tab.Open(up.url + "/#topic?name=orders")
+	tab.See("No such topic", "This topic was deleted on", byAddress, leaves)
+	tab.Open(up.url + "/#stream?name=topics/orders/0")
+	tab.See("This stream has no rows left")
+	seeDelete(tab, "Topic deletion", byAddress, leaves)
 
 	missDeadlines(t, dir)
 	tab.Click("Storage")

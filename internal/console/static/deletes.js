@@ -1,6 +1,7 @@
 // Who deleted what, and by when its rows leave the bucket. The server computes every date.
 import { badge, card, code, h, heading, link, note, pager, table } from "./dom.js";
-import { count, timestamp } from "./format.js";
+import { count, position, timestamp } from "./format.js";
+import { precedes } from "./rowreads.js";
 
 const PAGE = 50;
 const RECENT = 8;
@@ -92,17 +93,41 @@ function streamVerdict(stream, deletes) {
   return stream ? "This stream was deleted by one of these requests." : "No stream has this name now. These deletes covered it, if it existed then.";
 }
 
+// A trim or the deletion of its topic leaves a stream without rows, but does not mark it as deleted.
+const isEmptied = (stream) => precedes(position(stream.unpublished ?? stream.last), position(stream.live_from));
+
+async function emptiedCard(api, name) {
+  const { deletes } = await api.json("v1/deletes", { stream: name, limit: RECENT });
+  if (!deletes.length) return [];
+  return card("Recent deletes", h("p", {}, "This stream has no rows left. These requests covered its name."), deleteTable(deletes), caveat());
+}
+
 // Returns the card of a stream's page that tells who deleted it. It is absent while the stream has rows.
 export function streamDeletes(page) {
   const { name } = page.params;
   return page.pollSlowly(async () => {
     const [first] = await page.api.streams({ prefix: name, limit: 1 });
     const stream = first?.stream === name ? first : null;
-    if (stream && !stream.deleted) return [];
+    if (stream && !stream.deleted) return isEmptied(stream) ? emptiedCard(page.api, name) : [];
     const found = await page.api.json("v1/deletes", { stream: name, limit: PAGE });
     const deletes = found.deletes.filter((d) => d.kind !== "trim").slice(0, RECENT);
     if (!deletes.length) return stream ? card("Deleted", h("p", {}, "This stream was deleted. No event records when or by whom.")) : [];
     return card("Deleted", h("p", {}, streamVerdict(stream, deletes)), deleteTable(deletes));
+  }, []);
+}
+
+// Returns the card that tells who deleted a topic that does not exist. It is absent if no event names the topic.
+export function topicDeletes(page) {
+  const { name } = page.params;
+  return page.pollSlowly(async () => {
+    // A limited token cannot ask for the topics' prefix, so it searches the newest deletes that it may see.
+    const kafka = page.limited ? null : (await page.api.status({ mayBeIncomplete: true })).kafka;
+    const found = await page.api.json("v1/deletes", { prefix: kafka?.prefix && `${kafka.prefix}${name}/`, limit: PAGE });
+    const deletes = found.deletes.filter((d) => d.kind === "topic-delete" && d.name === name).slice(0, RECENT);
+    if (!deletes.length) return [];
+    const identified = deletes.length === 1 && !deletes[0].uncertain;
+    const verdict = identified ? ["This topic was deleted", whenAndWho(deletes[0])] : "These requests named this topic.";
+    return card("Deleted", h("p", {}, verdict), deleteTable(deletes));
   }, []);
 }
 

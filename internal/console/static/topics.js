@@ -1,5 +1,6 @@
 // The list of Kafka topics, and the page of one.
 import { command, shellWord } from "./commands.js";
+import { topicDeletes } from "./deletes.js";
 import { badge, card, code, field, form, h, heading, link, loadedAt, note, patch, table, tabs, tile, tiles, withQuery } from "./dom.js";
 import { bytes, clock, count, duration, number, qualified, sum } from "./format.js";
 import { lastCommit } from "./groups.js";
@@ -194,11 +195,15 @@ function openTopic(page, latest) {
 export function topic(page) {
   const { name, tab } = page.params;
   if (!name) return topics(page);
-  const body = new Section(page), showsConfigs = tab === "settings" || tab === "partitions";
+  const body = new Section(page), deleted = new Section(page), showsConfigs = tab === "settings" || tab === "partitions";
   let definition;
   return [heading("Topics", "topics", name), page.poll(async () => {
-    definition = await body.dependOn(describe(page.api, name, AFTER_LAST, 1));
+    definition = await body.dependOn(describe(page.api, name, AFTER_LAST, 1)).catch((error) => {
+      if (error.body?.status === 404) deleted.show(name, topicDeletes);
+      throw error;
+    });
+    deleted.clear();
     // A change of a config must not restart a search or a live tail.
     body.show(JSON.stringify(showsConfigs ? definition : definition.partitions), (part) => openTopic(part, () => definition));
-  }), body.element];
+  }), deleted.element, body.element];
 }
