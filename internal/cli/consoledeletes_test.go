@@ -102,6 +102,12 @@ func TestConsoleShowsDeletes(t *testing.T) {
 	tab.See("This stream has no rows left")
 	seeDelete(tab, "Topic deletion", byAddress, leaves)
 
+	tab.Click("Receipts")
+	seeDelete(tab, "Purge")
+	tab.Submit("reference", fetchJSON[broker.DeletesPage](t, up.url+"/v1/deletes?prefix=logs/us/").Deletes[0].Receipt)
+	tab.Until(`document.querySelectorAll("tbody tr").length === 1`)
+	seeDelete(tab, "Purge", byAddress)
+
 	missDeadlines(t, dir)
 	tab.Click("Storage")
 	seeDelete(tab, "logs/us/", "overdue", "Should have left the bucket by")

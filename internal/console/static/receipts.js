@@ -5,6 +5,7 @@ import { badge, card, code, field, form, h, list, navigate, note, pager, table }
 import { number, sentence } from "./format.js";
 
 const KINDS = { "erase": "Erasure", "purge": "Purge", "trim": "Trim", "topic-delete": "Topic deletion" };
+const ID = /^\d{8}T\d{6}Z-[0-9a-f]+$/;
 
 function stateBadge(receipt) {
   if (receipt.overdue) return badge("overdue", "bad");
@@ -31,8 +32,9 @@ const row = (receipt) => [
 
 export function receipts(page) {
   const { after, reference, id, state } = page.params;
-  const find = form((values) => navigate("receipts", { reference: values.reference.trim() }),
-    field("Reference", { name: "reference", value: reference ?? "" }), h("button", {}, "Find"));
+  const open = (text) => navigate("receipts", ID.test(text) ? { id: text } : { reference: text });
+  const find = form((values) => open(values.reference.trim()),
+    field("Reference or ID", { name: "reference", value: id ?? reference ?? "" }), h("button", {}, "Find"));
   return [h("h1", {}, "Receipts"), find, page.pollSlowly(async () => {
     const { receipts: all, next } = id
       ? { receipts: [await page.api.json(`v1/receipts/${encodeURIComponent(id)}`)] }
