@@ -108,6 +108,10 @@ func TestConsoleShowsDeletes(t *testing.T) {
 	tab.Until(`document.querySelectorAll("tbody tr").length === 1`)
 	seeDelete(tab, "Purge", byAddress)
 
+	cli(t, "", "grace", "--read-grace", "30m", "--dir", dir).want(t, exitOK)
+	tab.Open(up.url + "/#deletes")
+	seeDelete(tab, "logs/us/", leaves, "later than the receipt's deadline")
+
 	missDeadlines(t, dir)
 	tab.Click("Storage")
 	seeDelete(tab, "logs/us/", "overdue", "Should have left the bucket by")

@@ -51,7 +51,8 @@ function removal(d) {
       d.promised_by && below("Now expected by ", deadline(d.leaves_by))];
   }
   if (d.state === "elapsed") return [badge("unconfirmed"), " Presumably left the bucket by ", deadline(d.leaves_by), below("There is no sign of a delay, but no receipt confirms it.")];
-  return ["Leaves the bucket by ", deadline(d.leaves_by)];
+  return ["Leaves the bucket by ", deadline(d.leaves_by),
+    d.promised_by && h("div", { class: "warning" }, "This is later than the receipt's deadline of ", deadline(d.promised_by), ".")];
 }
 
 function row(d) {
