@@ -77,6 +77,8 @@ func TestConsoleShowsDeletes(t *testing.T) {
 	tab.Until(`document.querySelector("[name=first]").value = "290"`)
 	tab.Submit("last", "280")
 	tab.See("starts at 290, after its end at 280")
+	backup := "file://" + t.TempDir()
+	cli(t, "", "backup", "run", "--to", backup, "--dir", dir).want(t, exitOK)
 	run("topics delete orders")
 	tab.Open(up.url + "/#deletes")
 	seeDelete(tab, "jobs/", "2 streams", byAddress, leaves)
@@ -111,6 +113,12 @@ func TestConsoleShowsDeletes(t *testing.T) {
 	cli(t, "", "grace", "--read-grace", "30m", "--dir", dir).want(t, exitOK)
 	tab.Open(up.url + "/#deletes")
 	seeDelete(tab, "logs/us/", leaves, "later than the receipt's deadline")
+
+	tab.Click("Overview")
+	tab.See("All shards, last")
+	run("backup undelete " + backup + " --topic orders --include-purged --bootstrap-server " + kafka)
+	tab.See("4,294,96") // the positions used, which include the gap in the offsets
+	tab.Until(`!/,\d{3} rows.s/.test(document.body.innerText) && document.body.innerText.includes("4,294,96")`)
 
 	missDeadlines(t, dir)
 	tab.Click("Storage")

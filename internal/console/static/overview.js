@@ -7,6 +7,7 @@ import { totalLagTile } from "./lag.js";
 import { requestsCard } from "./usage.js";
 
 const RATE_SECONDS = 60;
+const SKIPPED_POSITIONS = 2 ** 31; // more between two polls are a gap in offsets, such as the 2 ** 32 after an undelete
 const FORGET_MS = 60_000; // after which a process that no longer responds is left out
 const FORGET_AMONG = 5; // with more processes, each responds less often and is kept longer
 
@@ -88,7 +89,7 @@ function ingestBetween(before, now) {
   if (!before || sources(before) !== sources(now)) return null;
   const rows = sum(now.chains, (c) => c.last) - sum(before.chains, (c) => c.last);
   const seconds = (Date.parse(now.time) - Date.parse(before.time)) / 1000;
-  return rows >= 0 && seconds > 0 ? rows / seconds : null;
+  return rows >= 0 && rows < SKIPPED_POSITIONS && seconds > 0 ? rows / seconds : null;
 }
 
 function figures(status, ingest, pending) {
