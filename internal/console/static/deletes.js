@@ -9,7 +9,7 @@ const KINDS = {
   "delete": "Delete", "delete-prefix": "Delete by prefix", "delete-idle": "Idle rule", "trim": "Trim", "erase": "Erasure", "topic-delete": "Topic deletion",
 };
 
-const unbroken = (text) => h("span", { class: "unbroken" }, text);
+export const unbroken = (text) => h("span", { class: "unbroken" }, text);
 export const date = (time) => h("time", { title: time }, unbroken(timestamp(time).slice(0, 10)), " ", unbroken(`${timestamp(time).slice(11, 19)} UTC`));
 export const below = (...text) => h("div", { class: "muted" }, text);
 

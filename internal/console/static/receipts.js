@@ -1,6 +1,6 @@
 // The receipts of erasures and purges.
 import { command } from "./commands.js";
-import { below, date, deadline } from "./deletes.js";
+import { below, date, deadline, unbroken } from "./deletes.js";
 import { badge, card, code, field, form, h, list, navigate, note, pager, table } from "./dom.js";
 import { number, sentence } from "./format.js";
 
@@ -19,7 +19,7 @@ function rowCount(receipt) {
 }
 
 const row = (receipt) => [
-  h("div", { class: "name" }, receipt.reference ?? "–", below(receipt.id)),
+  h("div", { class: "name" }, receipt.reference ?? "–", below(unbroken(receipt.id))),
   KINDS[receipt.kind] ?? receipt.kind,
   [date(receipt.requested_at), below(`by ${receipt.requested_by}`)],
   [rowCount(receipt), receipt.unchecked ? below(`${number(receipt.unchecked)} unchecked`) : null],
