@@ -122,6 +122,7 @@ func TestConsoleShowsDeletes(t *testing.T) {
 
 	missDeadlines(t, dir)
 	tab.Click("Storage")
+	tab.See("offsets that an import or undelete skipped")
 	seeDelete(tab, "logs/us/", "overdue", "Should have left the bucket by")
 	seeDelete(tab, "jobs/", leaves)
 	tab.Click("Receipt T-1")

@@ -48,3 +48,6 @@ export function ranges(numbers) {
   }
   return runs.map(([first, last]) => (first === last ? first : `${first}–${last}`)).join(", ");
 }
+
+// This many positions suggest a gap in offsets, such as the 2 ** 32 after an undelete.
+export const SKIPPED_POSITIONS = 2 ** 31;

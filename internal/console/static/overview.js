@@ -2,12 +2,11 @@ import { Series } from "./chart.js";
 import { advice, command, commandLine } from "./commands.js";
 import { removalText } from "./deletes.js";
 import { badge, card, code, h, link, list, note, patch, table, tile, tiles } from "./dom.js";
-import { bytes, clock, count, dollars, duration, number, qualified, ranges, sum } from "./format.js";
+import { SKIPPED_POSITIONS, bytes, clock, count, dollars, duration, number, qualified, ranges, sum } from "./format.js";
 import { totalLagTile } from "./lag.js";
 import { requestsCard } from "./usage.js";
 
 const RATE_SECONDS = 60;
-const SKIPPED_POSITIONS = 2 ** 31; // more between two polls are a gap in offsets, such as the 2 ** 32 after an undelete
 const FORGET_MS = 60_000; // after which a process that no longer responds is left out
 const FORGET_AMONG = 5; // with more processes, each responds less often and is kept longer
 

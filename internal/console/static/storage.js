@@ -1,6 +1,6 @@
 import { recentDeletes } from "./deletes.js";
 import { badge, card, h, link, list, loadedAt, note, pager, svg, table, tile, tiles } from "./dom.js";
-import { bytes, count, number, relative, sentence } from "./format.js";
+import { SKIPPED_POSITIONS, bytes, count, number, relative, sentence } from "./format.js";
 import { storedBytes } from "./usage.js";
 
 const PAGE = 50;
@@ -37,6 +37,7 @@ function shards(page, status, usage) {
     h("div", { class: "legend" }, Object.entries({ ...STAGES, ...MARKS }).map(([style, text]) => h("span", {}, h("i", { class: style }), text))),
     chains.slice(first, first + SHARD_PAGE).map((chain) => strip(chain, settled(chain))),
     status.current.some((chain) => !chain.local) && note("Rows that are not uploaded yet are missing for shards whose writer was not reached."),
+    chains.some((chain) => chain.last >= SKIPPED_POSITIONS) && note("These counts include any offsets that an import or undelete skipped."),
     pager("storage", page.params, "shards", chains.length > first + SHARD_PAGE && first + SHARD_PAGE));
 }
 

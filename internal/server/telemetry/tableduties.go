@@ -41,7 +41,7 @@ func dutyTable() []Group {
 			{Name: "strandline_chains", Kind: Gauge, Unit: None, Labels: []string{"state"}, Help: "Shard logs by state: owned, ownerless (lease expired), closed."},
 			{Name: "strandline_transit_bytes", Kind: Gauge, Unit: Bytes, Labels: chainLabels, Help: "Bytes in slots awaiting compaction. Finished chains are omitted."},
 			{Name: "strandline_cursor_lag_slots", Kind: Gauge, Unit: None, Labels: chainAnd("cursor"), Help: "Registered slots not yet compacted (rewritten), marked for deletion (condemned) or deleted (trimmed)."},
-			{Name: "strandline_chain_retained_rows", Kind: Gauge, Unit: None, Labels: chainLabels, Help: "Rows that retention has not expired."},
+			{Name: "strandline_chain_retained_rows", Kind: Gauge, Unit: None, Labels: chainLabels, Help: "Rows that retention has not expired, including offsets that an import or undelete skipped."},
 			{Name: "strandline_catalog_lost_commits", Kind: Gauge, Unit: None, Help: "1 from when a process finds that the database lost acknowledged commits until an operator dismisses that."},
 			{Name: "strandline_stranded_shards", Kind: Gauge, Unit: None, Help: "Shard failovers that may have left acknowledged local rows on the old disk, and are neither salvaged nor dismissed."},
 			{Name: "strandline_stranded_last_safe_seq", Kind: Gauge, Unit: None, Labels: chainAnd("writer"), Help: "For each such failover, the last seq that the old writer published.", eventual: true},
