@@ -64,6 +64,11 @@ func (a *assigner) give(ctx context.Context, s *shardLog, to assign.Member) erro
 	if err := a.prober.Check(ctx, to); err != nil {
 		return err
 	}
+	// This comes last, because the steps above can have waited out a database failover.
+	awaitCheck := func(ctx context.Context) error { return s.partitions.AwaitLaneCheck(ctx, s.shards) }
+	if err := latency.Within(ctx, a.delays().ForBoth(backlogTimeout), awaitCheck); err != nil {
+		return err
+	}
 	ended := make(chan struct{})
 	s.auto.paused.Store(&ended)
 	if err := latency.Within(ctx, a.delays().ForBoth(pauseTimeout), s.auto.finishAppends); err != nil {
@@ -75,12 +80,23 @@ func (a *assigner) give(ctx context.Context, s *shardLog, to assign.Member) erro
 	close(ended)
 	// After a crash or an error from here on, the claim still names this writer, which resumes.
 	limit := a.delays().ForBoth(a.catalogLimit()) // one step closes the shard, and another updates the claim
-	if err := latency.Within(ctx, limit, func(ctx context.Context) error { return s.auto.release(ctx, to.ID) }); err != nil {
+	if err := latency.Within(ctx, limit, func(ctx context.Context) error { return a.passOn(ctx, s, to.ID) }); err != nil {
 		return err
 	}
 	a.handovers.Add(1)
 	s.log.Info("shard handed over", "chain", s.chain.String(), "to", to.Address)
 	return s.discard()
+}
+
+// passOn releases a shard and its transaction lanes. It continues if only the lanes fail, which loses nothing.
+func (a *assigner) passOn(ctx context.Context, s *shardLog, successor string) error {
+	releaseLanes := func() error {
+		if err := s.partitions.ReleaseLanes(ctx, s.shards); err != nil {
+			s.log.Info("a database failover during this handover may fence transactional producers", "chain", s.chain.String(), "err", err)
+		}
+		return nil
+	}
+	return a.delays().Overlap(releaseLanes, func() error { return s.auto.release(ctx, successor) })
 }
 
 // finishAppends publishes until the appends in flight have returned and nothing is left.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/statetable"
@@ -37,21 +38,37 @@ type Owner struct {
 // A lane without the record is safe: its coordinator vouches for it only from its own first write.
 // TakeLanes therefore skips damaged lanes, and does not wait for a previous coordinator that keeps writing.
 func TakeLanes(ctx context.Context, cat catalog.Catalog, o Owner) error {
-	if o.Chain.Shard >= Lanes {
-		return nil // it coordinates no lane
-	}
-	heads, _, err := readLanes(ctx, cat)
+	return o.changeLanes(ctx, cat, o.takeLane)
+}
+
+// laneEdit returns the changes that it makes to one lane.
+type laneEdit func(*Update) []catalog.StateChange
+
+// changeLanes edits the lanes in use, unless it keeps losing the race against a coordinator.
+func (o Owner) changeLanes(ctx context.Context, cat catalog.Catalog, edit laneEdit) error {
+	used, err := o.hasLanes(ctx, cat)
 	if err != nil {
 		return err
 	}
-	if len(o.usedLanes(heads)) == 0 {
+	if !used {
 		return nil
 	}
-	err = statetable.RetryPolicy{Attempts: takeAttempts, On: Outdated}.Run(ctx, func() error { return o.take(ctx, cat) })
+	err = statetable.RetryPolicy{Attempts: takeAttempts, On: Outdated}.Run(ctx, func() error { return o.changeOnce(ctx, cat, edit) })
 	if errors.Is(err, catalog.ErrConflict) {
 		return nil
 	}
 	return err
+}
+
+func (o Owner) hasLanes(ctx context.Context, cat catalog.Catalog) (bool, error) {
+	if o.Chain.Shard >= Lanes {
+		return false, nil
+	}
+	heads, _, err := readLanes(ctx, cat)
+	if err != nil {
+		return false, err
+	}
+	return len(o.usedLanes(heads)) > 0, nil
 }
 
 func (o Owner) usedLanes(heads *Heads) []Head {
@@ -60,8 +77,8 @@ func (o Owner) usedLanes(heads *Heads) []Head {
 	})
 }
 
-// take reads and writes the heads in one database session.
-func (o Owner) take(ctx context.Context, cat catalog.Catalog) error {
+// changeOnce reads and writes the heads in one database session.
+func (o Owner) changeOnce(ctx context.Context, cat catalog.Catalog, edit laneEdit) error {
 	rule, err := lostcommits.Read(ctx, cat)
 	if err != nil {
 		return err
@@ -73,7 +90,7 @@ func (o Owner) take(ctx context.Context, cat catalog.Catalog) error {
 	}
 	var changes []catalog.StateChange
 	for _, h := range o.usedLanes(heads) {
-		changes = append(changes, o.takeLane(NewUpdate(cat, h, heads.Now), rule)...)
+		changes = append(changes, edit(currentUpdate(cat, h, heads.Now, rule))...)
 	}
 	if len(changes) == 0 {
 		return nil
@@ -82,11 +99,17 @@ func (o Owner) take(ctx context.Context, cat catalog.Catalog) error {
 	return err
 }
 
-// takeLane returns no change for a lane that is already in doubt, because no new owner can vouch for that.
-func (o Owner) takeLane(u *Update, rule lostcommits.Rule) []catalog.StateChange {
+// currentUpdate starts from a head, and moves it to the database session of the rule.
+func currentUpdate(cat catalog.Catalog, h Head, now time.Time, rule lostcommits.Rule) *Update {
+	u := NewUpdate(cat, h, now)
 	if u.Head.Session != rule.Server.Session {
 		u.enter(rule)
 	}
+	return u
+}
+
+// takeLane returns no change for a lane that is already in doubt, because no new owner can vouch for that.
+func (o Owner) takeLane(u *Update) []catalog.StateChange {
 	if u.InDoubt() {
 		return nil
 	}
