@@ -65,6 +65,28 @@ func (c *candidate) sameRows(b *segment.Batch) bool {
 // candidates are one stream's, by producer, in the order of the quarantine.
 type candidates map[string][]candidate
 
+// erasedRetries recognises a retry that was erased, which leaves only a gap without a producer.
+// An owner accepts a producer's sequences in order, so a later append shows that it stored those before.
+// It may have forgotten the producer, so the erased rows must fit too.
+type erasedRetries struct {
+	rows   uint64            // erased in the stream since the fork
+	passed map[string]uint64 // rows at each producer's last append
+}
+
+// explain reports whether the appends that the log lacks before a producer's sequence were stored and erased.
+func (e *erasedRetries) explain(producer string, sequence uint64, skipped []candidate) bool {
+	erased := e.rows - e.passed[producer]
+	e.passed[producer] = e.rows
+	if len(skipped) == 0 || !partitions.MustPrecede(producer, skipped[0].sequence, len(skipped[0].stamped), sequence) {
+		return false
+	}
+	var missing uint64
+	for i := range skipped {
+		missing += uint64(len(skipped[i].stamped))
+	}
+	return missing <= erased
+}
+
 // resentFinder finds the quarantined frames that the log has after the fork.
 type resentFinder struct {
 	job      *salvageJob
@@ -166,6 +188,7 @@ func (r *resentFinder) search(ctx context.Context, stream string, wanted candida
 	from := segment.Pos{Epoch: r.job.filter.fork.Epoch, Seq: r.job.left[0].Base}
 	page := catalog.PlanRequest{Stream: stream, From: from, Limit: resentPage}
 	failed, incomplete := "", false // the last object that was missing or corrupt
+	retries := &erasedRetries{passed: map[string]uint64{}}
 	for more := true; more && len(wanted) > 0; {
 		plan, err := r.job.Catalog.Plan(ctx, page)
 		if errors.Is(err, catalog.ErrNotFound) {
@@ -179,7 +202,7 @@ func (r *resentFinder) search(ctx context.Context, stream string, wanted candida
 		}
 		for i := 0; i < len(plan.Refs) && len(wanted) > 0; i++ {
 			ref := &plan.Refs[i]
-			err := r.searchRef(ctx, ref, page.From, wanted)
+			err := r.searchRef(ctx, ref, page.From, wanted, retries)
 			if err != nil && !errors.Is(err, objstore.ErrNotFound) && !segment.IsStructural(err) {
 				return err
 			}
@@ -198,7 +221,7 @@ func (r *resentFinder) search(ctx context.Context, stream string, wanted candida
 }
 
 // searchRef skips rows that are marked lost: the quarantine then has the only copy.
-func (r *resentFinder) searchRef(ctx context.Context, ref *catalog.Ref, from segment.Pos, wanted candidates) error {
+func (r *resentFinder) searchRef(ctx context.Context, ref *catalog.Ref, from segment.Pos, wanted candidates, retries *erasedRetries) error {
 	if ref.Kind == catalog.RefLost {
 		return nil
 	}
@@ -208,13 +231,16 @@ func (r *resentFinder) searchRef(ctx context.Context, ref *catalog.Ref, from seg
 	}
 	return slotread.EachFrame(ctx, r.job.Classes, ref, first, ref.Last, func(f *segment.Frame) (more bool, _ error) {
 		if f.Kind == segment.KindGap {
-			return true, nil
+			rows, err := r.erasedRows(ctx, ref, first, f)
+			retries.rows += rows
+			return err == nil, err
 		}
 		p, ok, err := segment.BatchProducer(f.Payload)
 		if err != nil || !ok || p.First < first || p.First > ref.Last {
 			return true, err
 		}
-		if p.ID, p.Sequence = segment.OriginalProducer(namespace.WithoutRequest(p.ID), p.Sequence); wanted[p.ID] == nil {
+		sentAs := namespace.WithoutRequest(p.ID)
+		if p.ID, p.Sequence = segment.OriginalProducer(sentAs, p.Sequence); wanted[p.ID] == nil {
 			return true, nil
 		}
 		b, err := segment.DecodeBatch(f.Payload)
@@ -223,8 +249,10 @@ func (r *resentFinder) searchRef(ctx context.Context, ref *catalog.Ref, from seg
 		}
 		// Once the log has a sequence, the owner refuses it and those before it.
 		left := wanted[p.ID]
+		var skipped []candidate
 		for ; len(left) > 0 && partitions.NotAfter(p.ID, left[0].sequence, p.Sequence); left = left[1:] {
 			if left[0].sequence != p.Sequence {
+				skipped = append(skipped, left[0])
 				continue
 			}
 			partlyCleaned := ref.Codec.HasGaps() && len(b.Rows) < len(left[0].stamped)
@@ -232,9 +260,32 @@ func (r *resentFinder) searchRef(ctx context.Context, ref *catalog.Ref, from seg
 				r.found[left[0].first] = true
 			}
 		}
+		// A producer that continues under another name has left out those appends.
+		if resumed := sentAs != p.ID; retries.explain(p.ID, p.Sequence, skipped) && !resumed {
+			for i := range skipped {
+				r.found[skipped[i].first] = true
+			}
+		}
 		if wanted[p.ID] = left; len(left) == 0 {
 			delete(wanted, p.ID)
 		}
 		return len(wanted) > 0, nil
 	})
+}
+
+// erasedRows counts the erased rows of a gap frame from a seq on.
+func (r *resentFinder) erasedRows(ctx context.Context, ref *catalog.Ref, first segment.Seq, f *segment.Frame) (uint64, error) {
+	_, gap, err := f.Gap()
+	if err != nil {
+		return 0, err
+	}
+	if gap.Last < first || gap.First > ref.Last {
+		return 0, nil
+	}
+	erased, err := r.job.topics.erasedIn(ctx, ref)
+	if err != nil {
+		return 0, err
+	}
+	gap = gap.Cut(first, ref.Last)
+	return erasedRowsOf(&gap, erased), nil
 }

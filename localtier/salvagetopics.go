@@ -105,9 +105,6 @@ func (t *salvageTopics) cleanedSince(ctx context.Context, name, stream string, f
 // A ref's codec does not tell, because its chunk can also have earlier gaps and imported holes.
 // The gaps of erased rows do not count, since they are no sign of compaction.
 func (t *salvageTopics) firstWithGap(ctx context.Context, refs []catalog.Ref, from segment.Pos) (key string, _ error) {
-	if t.erasures == nil {
-		t.erasures = erasure.NewCache(t.cat)
-	}
 	for i := range refs {
 		ref := &refs[i]
 		if !ref.Codec.HasGaps() {
@@ -120,12 +117,12 @@ func (t *salvageTopics) firstWithGap(ctx context.Context, refs []catalog.Ref, fr
 		if ref.Epoch == from.Epoch {
 			first = max(first, from.Seq)
 		}
-		erased, err := t.erasures.OfRef(ctx, ref)
+		erased, err := t.erasedIn(ctx, ref)
 		if err != nil {
 			return "", err
 		}
 		skipRow := func(segment.Row) bool { return true }
-		stopAtGap := func(g segment.Gap) bool { found = !onlyErased(&g, erased); return !found }
+		stopAtGap := func(g segment.Gap) bool { found = erasedRowsOf(&g, erased) < g.Rows; return !found }
 		err = slotread.EachFrame(ctx, t.classes, ref, first, ref.Last, slotread.RowsIn(first, ref.Last, skipRow, stopAtGap))
 		if err != nil || found {
 			return ref.Key, err
@@ -134,13 +131,19 @@ func (t *salvageTopics) firstWithGap(ctx context.Context, refs []catalog.Ref, fr
 	return "", nil
 }
 
-// onlyErased reports whether all rows of a gap were erased.
-func onlyErased(g *segment.Gap, erased erasure.Seqs) bool {
-	var rows uint64
+func (t *salvageTopics) erasedIn(ctx context.Context, ref *catalog.Ref) (erasure.Seqs, error) {
+	if t.erasures == nil {
+		t.erasures = erasure.NewCache(t.cat)
+	}
+	return t.erasures.OfRef(ctx, ref)
+}
+
+// erasedRowsOf counts the erased seqs within a gap.
+func erasedRowsOf(g *segment.Gap, erased erasure.Seqs) (rows uint64) {
 	for first, last, ok := erased.Next(g.First); ok && first <= g.Last; first, last, ok = erased.Next(last + 1) {
 		rows += uint64(min(last, g.Last)-first) + 1
 	}
-	return rows >= g.Rows
+	return rows
 }
 
 // keyedRows returns the rows that have a key. A compacted topic accepts no others.

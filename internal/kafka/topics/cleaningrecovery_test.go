@@ -73,6 +73,42 @@ func TestSalvageTakesNoErasureForCleaning(t *testing.T) {
 	})
 }
 
+func TestSalvageRepeatsNoRetryThatWasErased(t *testing.T) {
+	as := func(producer string, sequence uint64) localtier.AppendOptions {
+		return localtier.AppendOptions{Ack: localtier.AckLocal, Producer: localtier.Producer{ID: producer, Sequence: sequence}}
+	}
+	for name, c := range map[string]struct {
+		erased, next localtier.AppendOptions
+		appended     uint64
+	}{
+		"the retry":                        {as("p", 2), as("p", 3), 0},
+		"another row, and p has resumed":   {as("q", 1), as(segment.ResumedProducer("p", 3), 1), 1},
+		"another row, and p has not moved": {as("q", 1), as("q", 2), 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+				w := x.start()
+				w.create("orders", 1)
+				x.Must(w.appendPair("a=1", as("p", 1)))
+				x.Must(w.Log.Flush(t.Context()))
+				x.Must(w.appendPair("b=secret", as("p", 2)))
+				w, q := x.strandPairsOf(w)
+				x.Must(setConfig(t, w.Session, topic.PolicyConfig, "delete"))
+				x.Must(w.appendPair("b=secret", c.erased))
+				x.Must(w.appendPair("c=1", c.next))
+				x.Must(w.Log.Flush(t.Context()))
+				w.mustErase(t, containing("secret", broker.Erase{Topic: "orders"}))
+				time.Sleep(time.Hour)
+				x.Audit()
+				result, err := localtier.SalvageWith(t.Context(), q, localtier.SalvageOptions{Catalog: x.Cat, Classes: x.Classes, Shards: 1, DryRun: true})
+				if err != nil || result.Rows != c.appended || result.Resent[orders0Stream] != 1-c.appended {
+					t.Errorf("salvage returned %+v, %v", result, err)
+				}
+			})
+		})
+	}
+}
+
 func TestSalvageReplacesNoNewerValueDuringADeletion(t *testing.T) {
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		ctx := t.Context()

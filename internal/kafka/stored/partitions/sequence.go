@@ -51,6 +51,16 @@ func NotAfter(producer string, a, b uint64) bool {
 	return a <= b
 }
 
+// MustPrecede reports whether an owner that has a producer's earlier appends accepts the later sequence
+// only after this append. That is not so for a first append, because an unknown producer can start anywhere.
+func MustPrecede(producer string, sequence uint64, rows int, later uint64) bool {
+	if !IsKafkaProducer(producer) {
+		return sequence > 1
+	}
+	sameEpoch := sequence>>epochShift == later>>epochShift
+	return sameEpoch && sequence&sequenceMask != uint64(rows)
+}
+
 func (e *Entry) producerEpoch() uint64 { return e.Sequence >> epochShift }
 
 func (e *Entry) nextSequence() int32 { return int32(e.Sequence & sequenceMask) }
