@@ -169,6 +169,8 @@ func TestOddPaths(t *testing.T) {
 	k := newKeyring(t, "r read")
 	dir := t.TempDir()
 	up := startUp(t, dir, "--token-file", k.file)
+	// The writer creates this file a moment after it starts.
+	eventually(t, "the heartbeat file", func() bool { return strings.Contains(filesBeside(t, dir), "writer/heartbeat") })
 	before := filesBeside(t, dir)
 	for _, path := range []string{
 		"/../../../../etc/passwd", "/v1/../../etc/passwd", "/%2e%2e/%2e%2e/etc/passwd", "/v1/streams/%2e%2e/rows", "/v1/streams/../rows",
