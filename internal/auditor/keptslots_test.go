@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -184,6 +185,23 @@ func TestRestoredSlotOutlivesItsRefsByAGrace(t *testing.T) {
 	x.wantSlots()
 	if x.rows("bad") != 1 || releases() != 0 {
 		t.Errorf("%d rows and %d records remain, want 1 and 0", x.rows("bad"), releases())
+	}
+}
+
+// A slow run outlasts its own pause of the chain, and then finds that the slot's retry is not due.
+func TestASlowRunStillReportsADamagedSlot(t *testing.T) {
+	x := newDamagedTier(audittest.New(t, memstore.Options{}))
+	x.flip(x.slot("bad"))
+	x.slot("good")
+	x.Clock.Advance(time.Hour)
+	var readings atomic.Int64
+	a, err := auditor.New(auditor.Deps{
+		ID: "slow", Catalog: x.DB, Classes: x.Classes, Settler: x.Settler(x.Store, x.DB), Logger: audittest.Logger(), Wait: x.Clock.Wait,
+		Clock: func() time.Time { return x.Clock.Now().Add(time.Duration(readings.Add(1)) * time.Millisecond) },
+	}, auditor.Config{Duties: []string{string(catalog.DutySettle)}, Backoff: time.Microsecond})
+	x.Must(err)
+	if _, err := a.Once(x.Ctx(), auditor.OnceOptions{ReportBackoff: true}); !segment.IsStructural(err) {
+		t.Errorf("got %v, want the corruption", err)
 	}
 }
 
