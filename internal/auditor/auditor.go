@@ -95,7 +95,7 @@ type Auditor struct {
 
 	cleanedAt time.Time // of the last check of compacted topics; mu
 
-	damageFound error // the last failure of a corrupt or kept slot, which outlasts the pause of its chain; mu
+	settleFailure error // the last one, which outlasts the pause of its chain; mu
 
 	sessionRecorded atomic.Bool
 	sessions        map[catalog.Duty]*dutySession // filled by wire

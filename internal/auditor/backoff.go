@@ -17,7 +17,7 @@ func (a *Auditor) inBackoff(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var errs []error
+	errs := []error{a.unsettled(&debts)}
 	for _, duty := range a.awaited() {
 		if debts.Markers[duty].Attempts == 0 {
 			continue
@@ -43,6 +43,17 @@ func (a *Auditor) inBackoff(ctx context.Context) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// unsettled returns the last failure to settle while any slot awaits its retry. A run that has
+// outlasted its pause of the chain finds nothing due there, which is no success.
+func (a *Auditor) unsettled(debts *catalog.Debts) error {
+	if debts.Markers[catalog.DutySettle].Attempts == 0 {
+		return nil
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.settleFailure
 }
 
 // alreadyDeleted reports whether an orphan task only awaits the daily check of a deleted key.

@@ -3,6 +3,7 @@ package auditor_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"slices"
 	"strings"
@@ -189,19 +190,29 @@ func TestRestoredSlotOutlivesItsRefsByAGrace(t *testing.T) {
 }
 
 // A slow run outlasts its own pause of the chain, and then finds that the slot's retry is not due.
-func TestASlowRunStillReportsADamagedSlot(t *testing.T) {
-	x := newDamagedTier(audittest.New(t, memstore.Options{}))
-	x.flip(x.slot("bad"))
-	x.slot("good")
-	x.Clock.Advance(time.Hour)
-	var readings atomic.Int64
-	a, err := auditor.New(auditor.Deps{
-		ID: "slow", Catalog: x.DB, Classes: x.Classes, Settler: x.Settler(x.Store, x.DB), Logger: audittest.Logger(), Wait: x.Clock.Wait,
-		Clock: func() time.Time { return x.Clock.Now().Add(time.Duration(readings.Add(1)) * time.Millisecond) },
-	}, auditor.Config{Duties: []string{string(catalog.DutySettle)}, Backoff: time.Microsecond})
-	x.Must(err)
-	if _, err := a.Once(x.Ctx(), auditor.OnceOptions{ReportBackoff: true}); !segment.IsStructural(err) {
-		t.Errorf("got %v, want the corruption", err)
+func TestASlowRunStillReportsAFailedSlot(t *testing.T) {
+	for name, c := range map[string]struct {
+		harm     func(*damagedTier, string)
+		reported func(error) bool
+	}{
+		"corrupt":    {(*damagedTier).flip, segment.IsStructural},
+		"unreadable": {func(x *damagedTier, key string) { x.unreadable = []string{key} }, func(err error) bool { return errors.Is(err, objstore.ErrDenied) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := newDamagedTier(audittest.New(t, memstore.Options{}))
+			c.harm(x, x.slot("bad"))
+			x.slot("good")
+			x.Clock.Advance(time.Hour)
+			var readings atomic.Int64
+			a, err := auditor.New(auditor.Deps{
+				ID: "slow", Catalog: x.DB, Classes: x.Classes, Settler: x.Settler(x.Open(deniedReads{x.Mem, x}), x.DB), Logger: audittest.Logger(), Wait: x.Clock.Wait,
+				Clock: func() time.Time { return x.Clock.Now().Add(time.Duration(readings.Add(1)) * time.Millisecond) },
+			}, auditor.Config{Duties: []string{string(catalog.DutySettle)}, Backoff: time.Microsecond})
+			x.Must(err)
+			if _, err := a.Once(x.Ctx(), auditor.OnceOptions{ReportBackoff: true}); !c.reported(err) {
+				t.Errorf("got %v, want the slot's failure", err)
+			}
+		})
 	}
 }
 

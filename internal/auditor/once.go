@@ -20,7 +20,7 @@ type OnceOptions struct {
 	// thing done (see Linger for the usual value). 0: what is due now.
 	Linger time.Duration
 	// ReportBackoff also returns an error for tasks that failed in an earlier run and are not due yet,
-	// and for a damaged slot that this run has found.
+	// and for slots that this auditor has failed to settle.
 	ReportBackoff bool
 	// InOrder runs duties that affect each other one at a time, so that the result does not depend
 	// on which is faster. Each duty still works on several tasks at once.
@@ -69,9 +69,8 @@ func (a *Auditor) Once(ctx context.Context, o OnceOptions) (Summary, error) {
 		a.forget()
 	}
 	sum, err := a.finish(ctx)
-	damage := a.takeDamageFound()
 	if err == nil && o.ReportBackoff {
-		err = errors.Join(damage, a.inBackoff(ctx))
+		err = a.inBackoff(ctx)
 	}
 	return sum, err
 }

@@ -160,18 +160,7 @@ func (a *Auditor) pauseChain(ctx context.Context, chain segment.Chain, err error
 	p := a.chains[chain]
 	p.until = a.Clock().Add(objstore.Backoff(p.fails, a.cfg.Backoff, a.cfg.BackoffMax, err))
 	p.keptSlot = errors.Is(err, lostrows.ErrKept)
-	if p.keptSlot || segment.IsStructural(err) {
-		a.damageFound = err
-	}
+	a.settleFailure = err
 	p.fails++
 	a.chains[chain] = p
-}
-
-// takeDamageFound returns the last failure of a damaged slot since its previous call.
-func (a *Auditor) takeDamageFound() error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	err := a.damageFound
-	a.damageFound = nil
-	return err
 }
