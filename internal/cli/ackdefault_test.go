@@ -78,7 +78,7 @@ func TestALostDiskLosesNoRowOnSQLite(t *testing.T) {
 	bucket, copied := t.TempDir(), filepath.Join(t.TempDir(), "bucket")
 	up := startUp(t, t.TempDir(), storeIn(bucket)...)
 	cli(t, "one\ntwo\n", "append", "s", "--server", up.url).want(t, exitOK)
-	stopOnError(t, os.CopyFS(copied, os.DirFS(bucket))) // all that survives at this moment
+	copyLive(t, copied, bucket) // all that survives at this moment
 	cli(t, "", with([]string{"cat", "s", "--no-catalog"}, storeIn(copied)...)...).want(t, exitOK, "one\ntwo\n")
 }
 

@@ -7,7 +7,6 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -79,9 +78,7 @@ func TestProducerAfterRebuild(t *testing.T) {
 	send("published", "p", "1", "shared").want(t, exitOK)
 	send("salvaged", "p", "2", "local").want(t, exitOK)
 	for _, kept := range []string{"bucket", "writer"} { // the catalog is lost
-		if err := os.CopyFS(filepath.Join(restored, kept), os.DirFS(filepath.Join(dir, kept))); err != nil {
-			t.Fatal(err)
-		}
+		copyLive(t, filepath.Join(restored, kept), filepath.Join(dir, kept))
 	}
 	cli(t, "", "rebuild", "--yes", "--assume-stopped", "--dir", restored).want(t, exitOK)
 	w = start(t, args(restored)...)

@@ -6,7 +6,6 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
-	"os"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -61,9 +60,7 @@ func TestSalvageSkipsAnAppendersRetry(t *testing.T) {
 	loseResponse.Store(true)
 	go send("retried")
 	<-stored
-	if err := os.CopyFS(disk, os.DirFS(live)); err != nil {
-		t.Fatal(err)
-	}
+	copyLive(t, disk, live)
 	next := startWriter(t, tier, t.TempDir(), "--steal", "--segment-age", "1h")
 	owner.Store(&next.url)
 	close(failedOver)

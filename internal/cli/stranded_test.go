@@ -2,7 +2,6 @@ package cli
 
 import (
 	"errors"
-	"os"
 	"strings"
 	"testing"
 
@@ -24,9 +23,7 @@ func failOver(t *testing.T) failedOver {
 	cli(t, "old", "append", "alice", "--ack", "shared", "--server", old.url).want(t, exitOK)
 	cli(t, "secret", "append", "alice", "--server", old.url).want(t, exitOK)
 	cli(t, "keep", "append", "bob", "--server", old.url).want(t, exitOK)
-	if err := os.CopyFS(d.disk, os.DirFS(live)); err != nil {
-		t.Fatal(err)
-	}
+	copyLive(t, d.disk, live)
 	d.from, d.newOwner = old.url, startWriter(t, d.tier, t.TempDir(), "--steal").url
 	old.stop()
 	<-old.done // it fails, because it is fenced
