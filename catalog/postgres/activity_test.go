@@ -42,6 +42,8 @@ func TestSetRoleDoesNotHideWaitingCommits(t *testing.T) {
 	}
 	result := w.hang(t.Context(), write("first"))
 	w.until("the probe reports the commit", func() bool { return w.probe(w.db).Waiting == 1 })
+	// On a busy machine, this process's timer can fire after the server has counted the same delay.
+	w.until("the commit is overdue here too", func() bool { return w.db.commits.overdue.Load() > 0 || w.db.commits.abandoned.Load() })
 	w.is(write("second")(t.Context()), errNoStandby)
 	wantSame(t, "the shortage", watch.Shortage(), latency.NoStandby)
 	var role string
