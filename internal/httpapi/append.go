@@ -124,7 +124,7 @@ func (s *server) appended(w http.ResponseWriter, r *http.Request) (res localtier
 	if err != nil {
 		return res, 0, "", err
 	}
-	body, held, done, err := s.body(w, r)
+	body, held, done, err := s.body(r)
 	if err != nil {
 		return res, 0, "", err
 	}

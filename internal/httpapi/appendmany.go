@@ -201,7 +201,7 @@ func (s *server) runAppends(w http.ResponseWriter, r *http.Request, q url.Values
 	if err != nil {
 		return parsedAppends{}, nil, err
 	}
-	body, held, done, err := s.body(w, r)
+	body, held, done, err := s.body(r)
 	if err != nil {
 		return parsedAppends{}, nil, err
 	}

@@ -77,8 +77,8 @@ func (u *unpackers) keep(buf *[]byte) {
 
 // body reads a request's body, unpacked, and no more than MaxBodyBytes of it however it is
 // packed. done gives the bytes and their room back.
-func (s *server) body(w http.ResponseWriter, r *http.Request) (body []byte, held *room, done func(), err error) {
-	held = s.Bodies.newRoom(accountOf(w), s.ackOf(r))
+func (s *server) body(r *http.Request) (body []byte, held *room, done func(), err error) {
+	held = &budgetOf(r).room
 	buf := s.unpack.buffer(r)
 	done = func() {
 		held.release()

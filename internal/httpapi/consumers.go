@@ -34,8 +34,7 @@ type MadeConsumer struct {
 const (
 	defaultPull = 1000
 	// MaxPull rows of one pull; its bytes are bounded by the writer.
-	MaxPull     = 100_000
-	maxAckBytes = 4 << 10
+	MaxPull = 100_000
 )
 
 func (s *server) listConsumers(w http.ResponseWriter, r *http.Request, session *broker.Session, ref broker.ShardRef) error {
@@ -107,7 +106,7 @@ func (s *server) pull(w http.ResponseWriter, r *http.Request, session *broker.Se
 // ackConsumer moves a cursor to {"seq": N}, or to {"token": "e1.t3.4711"}, which is
 // refused if the history went on without it.
 func (s *server) ackConsumer(w http.ResponseWriter, r *http.Request, session *broker.Session, ref broker.ShardRef) error {
-	row, err := acked(w, r)
+	row, err := acked(r)
 	if err != nil {
 		return err
 	}
@@ -120,13 +119,13 @@ func (s *server) ackConsumer(w http.ResponseWriter, r *http.Request, session *br
 }
 
 // acked reads the acknowledged row.
-func acked(w http.ResponseWriter, r *http.Request) (row broker.Position, _ error) {
+func acked(r *http.Request) (row broker.Position, _ error) {
 	var in struct {
 		Seq   *segment.Seq `json:"seq"`
 		Token *string      `json:"token"`
 	}
 	const want = `use {"seq": N} or {"token": "e1.t3.4711"}`
-	switch err := decodeBody(w, r, maxAckBytes, &in); {
+	switch err := decodeBody(r, &in); {
 	case err != nil:
 		return row, fmt.Errorf("%w; %s", err, want)
 	case (in.Seq == nil) == (in.Token == nil):

@@ -64,7 +64,7 @@ func (s *server) pullCursor(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *server) ackCursor(w http.ResponseWriter, r *http.Request) (out cursorMoved, err error) {
-	last, err := ackedRow(w, r)
+	last, err := ackedRow(r)
 	if err != nil {
 		return out, err
 	}
@@ -74,12 +74,12 @@ func (s *server) ackCursor(w http.ResponseWriter, r *http.Request) (out cursorMo
 }
 
 // ackedRow reads {"token": "TOKEN or EPOCH.SEQ"}.
-func ackedRow(w http.ResponseWriter, r *http.Request) (broker.Position, error) {
+func ackedRow(r *http.Request) (broker.Position, error) {
 	var in struct {
 		Token string `json:"token"`
 	}
 	const want = `send {"token": "e1.t1.42"} with the token, or EPOCH.SEQ, of the last processed row`
-	if err := decodeBody(w, r, maxTrimBody, &in); err != nil {
+	if err := decodeBody(r, &in); err != nil {
 		return broker.Position{}, fmt.Errorf("%w; %s", err, want)
 	}
 	if !strings.Contains(in.Token, ".") {

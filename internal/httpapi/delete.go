@@ -53,7 +53,7 @@ func boolParams(q url.Values, into map[string]*bool) (err error) {
 func (s *server) trim(w http.ResponseWriter, r *http.Request) (Trimmed, error) {
 	stream, session := r.PathValue("stream"), s.session(w, r)
 	o, optionsErr := deleteOptionsOf(r)
-	below, before, err := belowOf(w, r)
+	below, before, err := belowOf(r)
 	if err = cmp.Or(optionsErr, err); err != nil {
 		return Trimmed{}, err
 	}

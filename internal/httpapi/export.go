@@ -13,7 +13,6 @@ import (
 
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/server/access"
-	"github.com/strandline/strandline/localtier"
 )
 
 const (
@@ -35,9 +34,7 @@ type Exporter func(ctx context.Context, session *broker.Session, request []byte,
 // export only frames the messages of Deps.Export. It has no time limit, as long as the client takes them.
 func (s *server) export(w http.ResponseWriter, r *http.Request) {
 	writeWithin(w, unaryTime+writeTime)
-	held := s.Bodies.newRoom(accountOf(w), localtier.AckLocal)
-	defer held.release()
-	request, err := readExportRequest(w, r, held)
+	request, err := readExportRequest(r)
 	if err != nil {
 		s.fail(w, r, err)
 		return
@@ -66,18 +63,11 @@ func (s *server) export(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func readExportRequest(w http.ResponseWriter, r *http.Request, held *room) ([]byte, error) {
+func readExportRequest(r *http.Request) ([]byte, error) {
 	if err := mustBeJSON(r.Header); err != nil {
 		return nil, err
 	}
-	size := r.ContentLength
-	if size < 0 || size > MaxBodyBytes {
-		size = MaxBodyBytes
-	}
-	if err := held.grow(size); err != nil {
-		return nil, err
-	}
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, MaxBodyBytes))
+	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return nil, fmt.Errorf("%w: read the body: %w", broker.ErrInvalid, err)
 	}

@@ -150,8 +150,9 @@ func retriedElsewhere(w http.ResponseWriter, err error) bool {
 // run keeps a copy of the body, so that the request can be sent more than once.
 func (f *forwarding) run(session *broker.Session) (err error) {
 	s, r := f.server, f.r
-	if r.ContentLength > MaxBodyBytes {
-		return errBodySize
+	limit := min(f.route.bodyRule().limit, MaxBodyBytes)
+	if r.ContentLength > limit {
+		return &http.MaxBytesError{Limit: limit}
 	}
 	if r.ContentLength != 0 {
 		ack := localtier.AckLocal
@@ -160,7 +161,13 @@ func (f *forwarding) run(session *broker.Session) (err error) {
 		}
 		held := s.Bodies.newRoom(accountOf(f.w), ack)
 		defer held.release()
-		if f.body, err = readAll(r.Body, nil, int(r.ContentLength)+1, func(n int) error { return held.grow(int64(n)) }); err != nil {
+		grow := func(n int) error {
+			if n <= freeBytes && !f.appends {
+				return nil
+			}
+			return held.grow(int64(n))
+		}
+		if f.body, err = readAll(http.MaxBytesReader(f.w, r.Body, limit), nil, int(r.ContentLength)+1, grow); err != nil {
 			return err
 		}
 		held.shrink(int64(cap(f.body)))

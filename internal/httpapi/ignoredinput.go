@@ -13,6 +13,8 @@ import (
 // maxBlankBody is how much of a body is read on a route that takes none.
 const maxBlankBody = 64
 
+var errUnwantedBody = fmt.Errorf("%w: this route takes no body, and nothing was changed; put its parameters in the query", broker.ErrInvalid)
+
 // refuseIgnoredInput keeps a request from changing data with a default, where its sender gave a
 // value that the route would not read.
 func refuseIgnoredInput(r *route, req *http.Request) error {
@@ -26,12 +28,15 @@ func refuseIgnoredInput(r *route, req *http.Request) error {
 	if !onlyQuery || req.Body == nil {
 		return nil
 	}
+	if req.ContentLength > maxBlankBody {
+		return errUnwantedBody
+	}
 	body, err := io.ReadAll(io.LimitReader(req.Body, maxBlankBody+1))
 	if err != nil {
 		return fmt.Errorf("%w: read the body: %w", broker.ErrInvalid, err)
 	}
 	if blank := slices.Contains([]string{"", "{}", "null"}, strings.TrimSpace(string(body))); !blank || len(body) > maxBlankBody {
-		return fmt.Errorf("%w: this route takes no body, and nothing was changed; put its parameters in the query", broker.ErrInvalid)
+		return errUnwantedBody
 	}
 	return nil
 }

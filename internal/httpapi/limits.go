@@ -16,7 +16,7 @@ import (
 const (
 	// MaxBodyBytes holds one append call, unpacked; larger batches go in several.
 	MaxBodyBytes = 32 << 20
-	// MaxBodiesBytes of all appends under way in a process: their bodies, with what unpacking and
+	// MaxBodiesBytes of all requests under way in a process: their bodies, with what unpacking and
 	// splitting them takes, and their frames until they are written. As many small ones as there
 	// may be requests, but no more than three of the largest. The heap may be twice
 	// as large before it is collected.

@@ -60,7 +60,7 @@ func (s *server) relayToWriter(w http.ResponseWriter, r *http.Request, to route)
 	relaying.Remote = remote
 	f := &forwarding{server: relaying, route: to, w: w, r: r}
 	var err error
-	if f.body, err = readAll(http.MaxBytesReader(w, r.Body, maxReceiptBody), nil, 0, func(int) error { return nil }); err != nil {
+	if f.body, err = readAll(r.Body, nil, 0, func(int) error { return nil }); err != nil {
 		s.fail(w, r, err)
 		return
 	}
@@ -157,7 +157,7 @@ func (s *server) ackPrefix(w http.ResponseWriter, r *http.Request) (map[string]s
 	var in struct {
 		Ack string `json:"ack"`
 	}
-	if err := decodeBody(w, r, maxReceiptBody, &in); err != nil {
+	if err := decodeBody(r, &in); err != nil {
 		return nil, fmt.Errorf(`%w; send {"ack": "..."} with the ack from the last line of a pull`, err)
 	}
 	return map[string]string{"status": "acknowledged"}, s.session(w, r).AckPrefix(r.Context(), prefixCursorOf(r), memberOf(r), in.Ack)

@@ -80,6 +80,7 @@ var kinds = []struct {
 	{access.ErrOverQuota, http.StatusTooManyRequests, broker.CodeOverQuota},
 	{broker.ErrBusy, http.StatusServiceUnavailable, "busy"},
 	{broker.ErrStopping, http.StatusServiceUnavailable, "closing"},
+	{errOverMemoryLimit, http.StatusRequestEntityTooLarge, "too-large"},
 	{errBodyTime, http.StatusRequestTimeout, "request-timeout"},
 	{errPathChanged, http.StatusBadRequest, "path-changed"},
 	{errEncoding, http.StatusUnsupportedMediaType, "unsupported-encoding"},
@@ -181,7 +182,7 @@ func problemOf(err error) problem {
 	if errors.As(err, &tooLarge) {
 		return problem{
 			Status: http.StatusRequestEntityTooLarge, Code: "too-large", Title: "body too large",
-			Detail: "a request is limited to " + strconv.FormatInt(tooLarge.Limit, 10) + " bytes; split the rows across several requests",
+			Detail: "a request is limited to " + strconv.FormatInt(tooLarge.Limit, 10) + " bytes; split its contents across several requests",
 		}
 	}
 	p := problem{Status: http.StatusInternalServerError, Code: "internal", Title: "internal error", Detail: err.Error()}

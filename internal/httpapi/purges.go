@@ -38,7 +38,7 @@ func (s *server) findPurges(w http.ResponseWriter, r *http.Request) ([]purgeReco
 	var in struct {
 		Streams []string `json:"streams"`
 	}
-	if err := decodeBody(w, r, maxPurgeQueryBytes, &in); err != nil {
+	if err := decodeBody(r, &in); err != nil {
 		return nil, fmt.Errorf(`%w; send {"streams": ["NAME"]}`, err)
 	}
 	records, err := s.session(w, r).Purges(r.Context(), in.Streams)

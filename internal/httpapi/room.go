@@ -9,18 +9,26 @@ import (
 	"github.com/strandline/strandline/localtier"
 )
 
-// Bodies is the memory that appends under way take in a process, MaxBodiesBytes at most.
+// Bodies is the memory of all routes' bodies in a process, and of what is built from them. It is MaxBodiesBytes at most.
 type Bodies struct {
 	free             *memlimit.Pool
 	shared, mirrored *sharedLimit
+	// most is the memory of one request that does not append, or 0 without a memory limit. The pool
+	// cannot enforce that, because it lets one request at a time exceed its size.
+	most int64
 }
 
 // NewBodies is sized from the memory limit of the process.
-func NewBodies() *Bodies { return newBodies(memlimit.Current().Share(4, MaxBodiesBytes)) }
+func NewBodies() *Bodies {
+	heap := memlimit.Current()
+	b := newBodies(heap.Share(4, MaxBodiesBytes))
+	b.most = int64(heap) / 2
+	return b
+}
 
 func newBodies(size int64) *Bodies {
 	shared, mirrored := newSharedLimits(size)
-	return &Bodies{memlimit.NewPool(size), shared, mirrored}
+	return &Bodies{free: memlimit.NewPool(size), shared: shared, mirrored: mirrored}
 }
 
 // Pool returns the memory, for a listener that shares it.

@@ -57,6 +57,8 @@ type route struct {
 	off bool
 	// kind is how it treats a limited token. The table must declare it.
 	kind broker.Kind
+	// body is zero for a route that takes at most a small document.
+	body bodyRule
 }
 
 // The patterns that are named more than once.
@@ -76,7 +78,7 @@ func (s *server) table() []route {
 		return route{Route: Route{method, pattern, scope}, serve: s.unary(serve), query: append([]string{}, query...), gives: jsonType}
 	}
 	appends := func(pattern string, serve http.HandlerFunc, query ...string) route {
-		return route{Route: Route{"POST", pattern, ScopeAppend}, serve: s.appends(serve), query: query, gives: jsonType}
+		return route{Route: Route{"POST", pattern, ScopeAppend}, serve: s.appends(serve), query: query, gives: jsonType, body: appendedRows}
 	}
 	rows := func(method, pattern string, serve http.HandlerFunc, query ...string) route {
 		return route{Route: Route{method, pattern, ScopeRead}, serve: serve, query: query}
@@ -91,13 +93,13 @@ func (s *server) table() []route {
 		named(appends(streamPattern+"/confirm", replying(s, s.confirm), "token", "ack")),
 		named(rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "until", "tail", "format", "limit", "follow", "offset", "from_offset", "contains", "severity", "paged", "published")),
 		filtered(rows("GET", "/v1/rows", s.rowsByPrefix, "prefix", "since", "until", "format", "limit", "published", "shard", "from", "follow", "tail", "after", "wait", "contains", "severity")),
-		filtered(route{Route: Route{"POST", exportsPattern, ScopeRead}, serve: s.reading(s.export), query: []string{}, off: s.Export == nil}),
+		withBody(MaxBodyBytes, filtered(route{Route: Route{"POST", exportsPattern, ScopeRead}, serve: s.reading(s.export), query: []string{}, off: s.Export == nil})),
 		named(unary("POST", streamPattern+"/trim", ScopeAdmin, replying(s, s.trim), "if_last", "force", "purge", "reference")),
 		named(unary("DELETE", streamPattern, ScopeAdmin, replying(s, s.remove), "purge", "reference", "if_last", "force")),
 		filtered(giving(ndjsonType, unary("GET", "/v1/streams", ScopeRead, s.list, "prefix", "after", "limit", "live", "details", "cursors", "published"))),
 		filtered(managed(unary("DELETE", "/v1/streams", ScopeAdmin, replying(s, s.removePrefix), "prefix", "dry_run", "purge", "reference", "force", "owned"))),
-		filtered(managed(route{Route: Route{"POST", "/v1/erasures", ScopeAdmin}, serve: s.reading(s.erase), query: []string{}, gives: jsonType})),
-		named(managed(unary("POST", "/v1/purges", ScopeRead, replying(s, s.findPurges)))),
+		withBody(maxEraseBodyBytes, filtered(managed(route{Route: Route{"POST", "/v1/erasures", ScopeAdmin}, serve: s.reading(s.erase), query: []string{}, gives: jsonType}))),
+		withBody(maxPurgeQueryBytes, named(managed(unary("POST", "/v1/purges", ScopeRead, replying(s, s.findPurges))))),
 		filtered(unary("GET", "/v1/receipts", access.AnyScope, replying(s, s.listReceipts), "state", "reference", "after", "limit")),
 		named(unary("GET", "/v1/receipts/{id}", access.AnyScope, replying(s, s.getReceipt))),
 		filtered(managed(unary("GET", retentionPattern, ScopeRead, replying(s, s.listRules)))),
@@ -114,7 +116,7 @@ func (s *server) table() []route {
 		named(managed(unary("PUT", cursorPattern, ScopeAdmin, replying(s, s.resetCursor), "to"))),
 		named(managed(unary("DELETE", cursorPattern, ScopeAdmin, replying(s, s.removeCursor)))),
 		s.onPrefixCursor(rows("POST", prefixCursorPattern+"/pull", s.pullPrefix, "member", "limit", "wait", "skip_expired")),
-		s.onPrefixCursor(unary("POST", prefixCursorPattern+"/ack", ScopeRead, replying(s, s.ackPrefix), "member")),
+		withBody(maxReceiptBody, s.onPrefixCursor(unary("POST", prefixCursorPattern+"/ack", ScopeRead, replying(s, s.ackPrefix), "member"))),
 		s.onPrefixCursor(unary("POST", prefixCursorPattern+"/heartbeat", ScopeRead, replying(s, s.heartbeatPrefix), "member")),
 		s.onPrefixCursor(unary("POST", prefixCursorPattern+"/leave", ScopeRead, replying(s, s.leavePrefix), "member")),
 		s.onPrefixCursor(unary("PUT", prefixCursorPattern, ScopeAdmin, replying(s, s.resetPrefixCursor), "to")),
@@ -151,7 +153,7 @@ func (s *server) table() []route {
 		global(unary("GET", "/v1/requests", ScopeRead, replying(s, s.requests))),
 		global(inventoryRoute(s, "/v1/activity", s.activity)),
 		global(inventoryRoute(s, "/v1/objects", s.objects, "after", "limit")),
-		named(route{Route: Route{"POST", logsPattern, ScopeAppend}, serve: s.appends(s.refuseLogsAck(s.logs)), off: s.Logs == nil}),
+		named(route{Route: Route{"POST", logsPattern, ScopeAppend}, serve: s.appends(s.refuseLogsAck(s.logs)), off: s.Logs == nil, body: appendedRows}),
 		filtered(unary("GET", "/v1/openapi.json", ScopeRead, document(jsonType, openAPIJSON))),
 		filtered(giving(yamlType, unary("GET", "/v1/openapi.yaml", ScopeRead, document(yamlType, openAPIYAML)))),
 		// Probes and scrapes are answered under any load: a busy process is not a dead one.
@@ -196,7 +198,7 @@ func (s *server) mux() *http.ServeMux {
 // around puts what the process wired around a route: first what counts, so that it sees
 // refusals, too; then who may.
 func (s *server) around(r route) http.Handler {
-	h := s.withinLimits(r, s.unlessIsolated(r, s.atOwner(r, s.asked(r))))
+	h := s.withinLimits(r, s.unlessIsolated(r, s.atOwner(r, s.withinBudget(r, s.asked(r)))))
 	h = s.namingTopic(s.announcingFailover(h))
 	if s.Guard != nil && r.Scope != ScopeOpen {
 		h = s.Guard(r.Scope, h)

@@ -51,7 +51,7 @@ type Deps struct {
 	LogsForm func(next http.Handler) http.Handler
 	// Metrics is the scrape at GET /metrics; nil: there is no such route.
 	Metrics http.Handler
-	// Bodies is the memory of appends in flight. If nil, it is sized from the process's memory limit.
+	// Bodies is the memory of request bodies. If nil, it is sized from the process's memory limit.
 	Bodies *Bodies
 	// EffectiveAck is that of the writer, and may be nil. LogsAck is the level of OTLP if it
 	// differs. They only select limits.
@@ -180,25 +180,21 @@ func NewServer(h http.Handler, logger *slog.Logger) *http.Server {
 	}
 }
 
-// unannouncedLogsBytes is what an OTLP request without a length counts for.
-const unannouncedLogsBytes = 16 << 20
-
 // logs hands OTLP on; its memory is bounded as an append's is.
 func (s *server) logs(w http.ResponseWriter, r *http.Request) {
-	held := s.Bodies.newRoom(accountOf(w), s.ackOf(r))
-	defer held.release()
-	n, limit := r.ContentLength, int64(MaxBodyBytes)
+	body := budgetOf(r)
+	body.rule.limit = MaxBodyBytes
 	if logs, ok := s.Logs.(interface{ BodyLimit() int64 }); ok {
-		limit = logs.BodyLimit()
+		body.rule.limit = logs.BodyLimit()
 	}
-	if n < 0 { // many exporters send small bodies in chunks, and the receiver counts what arrives
-		n = unannouncedLogsBytes
+	if r.ContentLength < 0 { // many exporters send small bodies in chunks
+		body.rule.cost = func(piece []byte) int64 { return int64(len(piece)) }
 	}
-	if err := held.grow(min(n, limit)); err != nil {
+	// The receiver allocates an announced length at once.
+	if err := body.room.grow(min(r.ContentLength, body.rule.limit)); err != nil {
 		s.fail(w, r, err)
 		return
 	}
-	r.Body = http.MaxBytesReader(w, r.Body, limit)
 	s.Logs.ServeHTTP(w, r)
 }
 

@@ -204,7 +204,7 @@ func TestConsumerRefusals(t *testing.T) {
 		{"POST", at + "/c/ack", `{"seq":1,"token":"e1.t5.1"}`, 400, "invalid-request"},
 		{"POST", at + "/c/ack", `{}`, 400, "invalid-request"},
 		{"POST", at + "/c/ack", `{"seq":1}{"seq":2}`, 400, "invalid-request"},
-		{"POST", at + "/c/ack", strings.Repeat(" ", maxAckBytes+1), 413, "too-large"},
+		{"POST", at + "/c/ack", strings.Repeat(" ", smallBodyBytes+1), 413, "too-large"},
 		{"PUT", at + "/c?after=x", "", 400, "invalid-request"},
 		{"PUT", at + "/" + strings.Repeat("n", 2000), "", 400, "invalid-name"},
 		{"POST", at + "/c/pull?limit=0", "", 400, "invalid-request"},

@@ -36,8 +36,7 @@ type StreamOut struct {
 const (
 	defaultList = 1000
 	// MaxList streams of one answer; after= goes on behind the last.
-	MaxList     = 10_000
-	maxTrimBody = 4 << 10
+	MaxList = 10_000
 )
 
 // skippedHeader tells another server which of its shards a writer could not list.
@@ -93,13 +92,13 @@ func limitOf(text string, standard, most int) (int, error) {
 }
 
 // belowOf reads {"below": "SEQ or TOKEN"}; a bare number will do. The alternative is {"before": "TIME"}.
-func belowOf(w http.ResponseWriter, r *http.Request) (below, before string, _ error) {
+func belowOf(r *http.Request) (below, before string, _ error) {
 	var in struct {
 		Below  json.RawMessage `json:"below"`
 		Before string          `json:"before"`
 	}
 	const want = `send {"below": "SEQ or TOKEN"} with the first position to keep, or {"before": "TIME"}`
-	if err := decodeBody(w, r, maxTrimBody, &in); err != nil {
+	if err := decodeBody(r, &in); err != nil {
 		return "", "", fmt.Errorf("%w; %s", err, want)
 	}
 	text := string(in.Below)
@@ -115,11 +114,11 @@ func belowOf(w http.ResponseWriter, r *http.Request) (below, before string, _ er
 }
 
 // decodeBody reads a small document with no members but those of to.
-func decodeBody(w http.ResponseWriter, r *http.Request, most int64, to any) error {
+func decodeBody(r *http.Request, to any) error {
 	if err := mustBeJSON(r.Header); err != nil {
 		return err
 	}
-	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, most))
+	d := json.NewDecoder(r.Body)
 	d.DisallowUnknownFields()
 	if err := d.Decode(to); err != nil {
 		return fmt.Errorf("%w: read the body: %w", broker.ErrInvalid, err)
