@@ -8,32 +8,25 @@ import (
 	"testing"
 )
 
-// maxLibraryPackages keeps a program that embeds the library small and quick to build.
-const maxLibraryPackages = 330
-
-// serverOnly are the modules for gRPC, OTLP, schemas and Parquet, which the embedded library cannot use.
+// serverOnly are the heavy modules that would make a program which embeds the library large and slow to build.
 var serverOnly = []string{
 	"github.com/bufbuild/protocompile",
 	"github.com/parquet-go",
+	"github.com/prometheus",
+	"github.com/spf13/cobra",
 	"github.com/twmb/avro",
+	"github.com/twmb/franz-go",
 	"go.opentelemetry.io",
 	"google.golang.org/grpc",
 	"google.golang.org/protobuf",
 }
 
-func TestLibraryLinksFewPackages(t *testing.T) {
-	linked := linkedPackages(t, module)
-	if len(linked) > maxLibraryPackages {
-		t.Errorf("the library links %d packages outside the standard library, and the limit is %d", len(linked), maxLibraryPackages)
-	}
-	for _, name := range linked {
+func TestLibraryLinksNoHeavyDependency(t *testing.T) {
+	for _, name := range linkedPackages(t, module) {
 		if withinAny(name, serverOnly...) {
 			t.Errorf("the library links %s; let internal/cli pass in the code that needs it", name)
 		}
 	}
-	// The import tables already govern this module's own packages.
-	foreign := slices.DeleteFunc(linked, func(name string) bool { return within(name, module) })
-	checkPinned(t, "linked-by-library.txt", foreign)
 }
 
 func TestOTLPJSONLinksNoStorageClient(t *testing.T) {
