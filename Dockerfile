@@ -1,5 +1,5 @@
 # A static binary that runs as nobody. `make image` sets VERSION and REVISION from git.
-ARG VERSION=v0.7.0-dev
+ARG VERSION=v0.8.0-dev
 ARG REVISION=unknown
 
 FROM golang:1.26 AS build

@@ -2,7 +2,7 @@
 
 # The releases, oldest first. The data of each must open, and the documented interfaces of the newest
 # must work. The tests read this line too. To add a release, append its commit and run make released-data.
-RELEASES := de0f72b 59c419ed dacf8774 3d20cae4 2cb14fbf bb9627a6
+RELEASES := de0f72b 59c419ed dacf8774 3d20cae4 2cb14fbf bb9627a6 657e8124
 
 NEWEST := $(lastword $(RELEASES))
 

@@ -127,6 +127,7 @@ type dataSet struct {
 	Topics    *recordedTopics   // replaces the fields above in the data set of writeTopics
 	Ledger    *recordedLedger   // likewise for writeLedger; writeMigration sets this and Published
 	Backups   *recordedBackups  // for writeBackups, which also sets Published
+	Erasures  *recordedErasures // for writeErasures, which also sets Published and Ledger
 
 	dir, engine, catalog string
 }

@@ -41,12 +41,20 @@ func TestReleasedDataSurvivesACrashInItsMigration(t *testing.T) {
 				for crashAndRecover(t, release, engine, writes) {
 					writes++
 				}
-				if needed := release != firstWithBackups; needed != (writes > 0) {
+				if needed := release != migratedLevel(release); needed != (writes > 0) {
 					t.Errorf("the migration made %d writes", writes)
 				}
 			})
 		}
 	}
+}
+
+// migratedLevel names the release whose level a release's data has after a writable open.
+func migratedLevel(release string) string {
+	if release == firstWithErasures {
+		return release
+	}
+	return firstWithBackups
 }
 
 // crashAndRecover reports whether the migration needed more than so many writes.
@@ -56,7 +64,7 @@ func crashAndRecover(t *testing.T, release, engine string, writes int) (crashed 
 		crashed = d.migrateUntilCrash(t, writes)
 		level, version := d.formatLevel(t), d.schemaVersion(t)
 		if level >= formatlevel.Oldest {
-			d.checkLevel(t, firstWithBackups) // older releases are excluded before anything relies on that
+			d.checkLevel(t, migratedLevel(release)) // older releases are excluded before anything relies on that
 		}
 
 		published := d.Published
@@ -71,7 +79,7 @@ func crashAndRecover(t *testing.T, release, engine string, writes int) (crashed 
 		n, err := node.Open(t.Context(), d.nodeConfig(), node.ModeWrite)
 		stopOnError(t, err)
 		stopOnError(t, n.Close())
-		d.checkLevel(t, firstWithBackups)
+		d.checkLevel(t, migratedLevel(release))
 		// The first release has no journal, and only an auditor may start one.
 		if got, want := d.journalHasLevel(t), release != firstRelease; got != want {
 			t.Errorf("the journal has the level: %t", got)
@@ -130,7 +138,7 @@ func (d *dataSet) journalHasLevel(t *testing.T) bool {
 			record, err := journal.Decode(body)
 			stopOnError(t, err)
 			hasLevel := slices.ContainsFunc(record.State, func(s journal.State) bool { return string(s.Key) == statetable.RebuildAfter05 })
-			found = found || hasLevel && record.Version == 5
+			found = found || hasLevel && record.Version >= 5
 		}
 		pending, err := catalog.AllState(t.Context(), n.Direct, statetable.Journal+"pending/")
 		if err != nil || len(pending) > 0 {

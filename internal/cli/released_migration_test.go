@@ -57,7 +57,7 @@ func TestReleasedMigration(t *testing.T) {
 						check(d, t)
 						d.checkUsers(t)
 						d.checkConsistent(t)
-						d.checkLevel(t, firstWithBackups)
+						d.checkLevel(t, migratedLevel(release))
 					})
 				}
 			})
@@ -107,8 +107,9 @@ var releasedLevels = map[string]struct {
 	level            formatlevel.Level
 	sqlite, postgres int // schema versions
 }{
-	firstWithImports: {formatlevel.Release05, 3004, 1003},
-	firstWithBackups: {formatlevel.Release06, 4004, 1004},
+	firstWithImports:  {formatlevel.Release05, 3004, 1003},
+	firstWithBackups:  {formatlevel.Release06, 4004, 1004},
+	firstWithErasures: {formatlevel.Release07, 5004, 1005},
 }
 
 // checkLevel requires the format level and the schema version of a release.
@@ -145,12 +146,12 @@ func (d *dataSet) checkMigrationContents(t *testing.T) {
 	slots, compacted := d.codecsIn(t, segment.SegPrefix), d.codecsIn(t, segment.ObjPrefix, segment.PackPrefix)
 	last := d.lastCut(t)
 	for feature, present := range map[string]bool{
-		"compressed holes in a slot":     slots[7],
-		"compacted holes":                compacted[4] || compacted[5],
-		"sparse batch":                   compacted[6],
-		"journal record of version 4":    last.Version == 4,
-		"cut that leaves out an offset":  last.Cut.OffsetsSince != 0 && len(last.Offsets) == 0,
-		"checkpoint of evicted producer": d.checkpointHasEvicted(t),
+		"compressed holes in a slot":           slots[7],
+		"compacted holes":                      compacted[4] || compacted[5],
+		"sparse batch":                         compacted[6],
+		"journal record of version 4 or later": last.Version >= 4,
+		"cut that leaves out an offset":        last.Cut.OffsetsSince != 0 && len(last.Offsets) == 0,
+		"checkpoint of evicted producer":       d.checkpointHasEvicted(t),
 	} {
 		if !present {
 			t.Errorf("the data set has no %s", feature)

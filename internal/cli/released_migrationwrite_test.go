@@ -34,7 +34,7 @@ func writeMigration(t *testing.T, path, engine string) {
 	d := newDataSet(t, engine)
 	d.Ledger = &recordedLedger{}
 	stopOnError(t, os.Mkdir(d.source().dir, 0o755))
-	w := migrationWriter{startSingleShard(t, d), startSingleShard(t, d.source())}
+	w := migrationWriter{startSingleShard(t, d, (*dataSetWriter).acknowledgeLocally), startSingleShard(t, d.source())}
 	w.importAndFinish()
 	w.cleanCompressed()
 	stopOnError(t, w.server.end(syscall.SIGTERM))
@@ -50,10 +50,13 @@ func writeMigration(t *testing.T, path, engine string) {
 	w.save(path)
 }
 
-func startSingleShard(t *testing.T, d *dataSet) ledgerWriter {
+func startSingleShard(t *testing.T, d *dataSet, settings ...func(*dataSetWriter)) ledgerWriter {
 	w := ledgerWriter{&dataSetWriter{dataSet: d, t: t}, []string{freeAddress(t)}}
 	w.direct("topology", "set", "--shards", "1")
 	w.direct("grace", "--read-grace", "1s", "--orphan-grace", expiresWithin.String())
+	for _, set := range settings {
+		set(w.dataSetWriter)
+	}
 	w.start(1, "--kafka", w.seeds[0])
 	return w
 }
@@ -136,7 +139,7 @@ func (w migrationWriter) cleanCompressed() {
 func (w migrationWriter) addUsers() {
 	keys := newKeyring(w.t, "root append,read,admin")
 	args := with(w.writerArgs(filepath.Join(w.dir, "writer")), "--http", "127.0.0.1:0", "--shards", "auto", "--kafka", w.seeds[0], "--token-file", keys.file)
-	server := startProcess(w.t, *releasedBinary, args...)
+	server := startProcess(w.t, *releasedBinary, with(args, w.flags...)...)
 	admin := kadm.NewClient(newOrdersClient(w.t, w.seeds, kgo.SASL(plainLogin("root", keys.tokens["root"]))).Client)
 	users, err := admin.AlterUserSCRAMs(w.t.Context(), nil, []kadm.UpsertSCRAM{
 		{User: allowedUser, Mechanism: kadm.ScramSha512, Iterations: 4096, Password: userPassword},

@@ -33,6 +33,7 @@ type dataSetWriter struct {
 	t       *testing.T
 	server  *child
 	retries []recordedCall
+	flags   []string // of every writer
 
 	keptLast string // the position at which trimmed-last is trimmed
 }
@@ -49,6 +50,7 @@ func writeDataSet(t *testing.T, release, engine string) {
 	w.Features = &recordedFeatures{}
 	w.direct("topology", "set", "--shards", "1")
 	w.direct("grace", "--read-grace", "1s", "--orphan-grace", expiresWithin.String())
+	w.acknowledgeLocally()
 	w.writeFirstEpoch()
 
 	w.direct("topology", "set", "--shards", "2")
@@ -63,6 +65,15 @@ func writeDataSet(t *testing.T, release, engine string) {
 	w.writeLastEpoch()
 	w.kill()
 	w.save(archivePath(release, engine))
+}
+
+// acknowledgeLocally keeps rows on the writer's disk until a flush, which the default settings do not.
+func (w *dataSetWriter) acknowledgeLocally() {
+	w.flags = []string{"--ack", "local"}
+	if w.engine == "postgres" {
+		w.direct("min-ack", "local", "--yes")
+		w.direct("mirror", "disable", "--yes")
+	}
 }
 
 // kill also waits until the writer's leases have ended.
@@ -119,7 +130,7 @@ func (w *dataSetWriter) writeLastEpoch() {
 func (w *dataSetWriter) start(shards int, flags ...string) {
 	args := with(w.writerArgs(filepath.Join(w.dir, "writer")),
 		"--http", "127.0.0.1:0", "--shards", "auto", "--segment-age", "1h", "--lease-time", expiresWithin.String())
-	w.server = startProcess(w.t, *releasedBinary, with(args, flags...)...)
+	w.server = startProcess(w.t, *releasedBinary, slices.Concat(args, w.flags, flags)...)
 	waitForShards(w.t, w.server.url, shards)
 }
 
