@@ -76,7 +76,8 @@ func TestAHandoverWaitsForTheCheckAfterAFailover(t *testing.T) {
 		withLanes(t, func(f *laneFleet, a *fleetWriter) {
 			f.promote()
 			b := f.join("b")
-			f.after(txn.CheckTime-time.Second, "[0 2]", a, b)
+			// The handover begins after about 4 s, depending on the rounds' jitter, and then waits up to CheckTime.
+			f.after(6*time.Second, "[0 2]", a, b)
 			if !checked {
 				f.after(2*txn.CheckTime, "[1 1]", a, b)
 				return
