@@ -21,6 +21,7 @@ import (
 	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/internal/recovery/check"
+	"github.com/strandline/strandline/internal/selftest/livecopy"
 	"github.com/strandline/strandline/internal/streams/producerwindow"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -196,23 +197,7 @@ func (w *world) crash(wr *Writer, from, to string) {
 		s.hydrator.wait()
 		s.running.Wait()
 	}
-	// The open log may rename its index during the copy, which then has to start over.
-	indexes := func() (all string) {
-		for _, s := range wr.shards {
-			b, _ := os.ReadFile(filepath.Join(s.dir, "index.json")) // there may be none yet
-			all += string(b)
-		}
-		return all
-	}
-	for try := 1; ; try++ {
-		before := indexes()
-		err := os.CopyFS(filepath.Join(w.root, to), os.DirFS(filepath.Join(w.root, from)))
-		if !errors.Is(err, os.ErrNotExist) && indexes() == before || try == 10 {
-			noError(w.t, err)
-			break
-		}
-		noError(w.t, os.RemoveAll(filepath.Join(w.root, to)))
-	}
+	noError(w.t, livecopy.Dir(filepath.Join(w.root, to), filepath.Join(w.root, from)))
 	abandon(w.t, wr)
 }
 

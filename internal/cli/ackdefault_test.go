@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/mirror/acklevel"
+	"github.com/strandline/strandline/internal/selftest/livecopy"
 	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/localtier"
 )
@@ -78,7 +79,7 @@ func TestALostDiskLosesNoRowOnSQLite(t *testing.T) {
 	bucket, copied := t.TempDir(), filepath.Join(t.TempDir(), "bucket")
 	up := startUp(t, t.TempDir(), storeIn(bucket)...)
 	cli(t, "one\ntwo\n", "append", "s", "--server", up.url).want(t, exitOK)
-	copyLive(t, copied, bucket) // all that survives at this moment
+	stopOnError(t, livecopy.Dir(copied, bucket)) // all that survives at this moment
 	cli(t, "", with([]string{"cat", "s", "--no-catalog"}, storeIn(copied)...)...).want(t, exitOK, "one\ntwo\n")
 }
 

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/strandline/strandline/internal/selftest/livecopy"
 )
 
 // TestAppendReportsLostRows replaces the owner in the middle of a pipe.
@@ -78,7 +80,7 @@ func TestProducerAfterRebuild(t *testing.T) {
 	send("published", "p", "1", "shared").want(t, exitOK)
 	send("salvaged", "p", "2", "local").want(t, exitOK)
 	for _, kept := range []string{"bucket", "writer"} { // the catalog is lost
-		copyLive(t, filepath.Join(restored, kept), filepath.Join(dir, kept))
+		stopOnError(t, livecopy.Dir(filepath.Join(restored, kept), filepath.Join(dir, kept)))
 	}
 	cli(t, "", "rebuild", "--yes", "--assume-stopped", "--dir", restored).want(t, exitOK)
 	w = start(t, args(restored)...)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/selftest/livecopy"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -60,7 +61,7 @@ func TestSalvageSkipsAnAppendersRetry(t *testing.T) {
 	loseResponse.Store(true)
 	go send("retried")
 	<-stored
-	copyLive(t, disk, live)
+	stopOnError(t, livecopy.Dir(disk, live))
 	next := startWriter(t, tier, t.TempDir(), "--steal", "--segment-age", "1h")
 	owner.Store(&next.url)
 	close(failedOver)

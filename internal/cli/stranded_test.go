@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/selftest/livecopy"
 )
 
 // failedOver is a deployment whose first writer was replaced with one unpublished row each in the
@@ -23,7 +24,7 @@ func failOver(t *testing.T) failedOver {
 	cli(t, "old", "append", "alice", "--ack", "shared", "--server", old.url).want(t, exitOK)
 	cli(t, "secret", "append", "alice", "--server", old.url).want(t, exitOK)
 	cli(t, "keep", "append", "bob", "--server", old.url).want(t, exitOK)
-	copyLive(t, d.disk, live)
+	stopOnError(t, livecopy.Dir(d.disk, live))
 	d.from, d.newOwner = old.url, startWriter(t, d.tier, t.TempDir(), "--steal").url
 	old.stop()
 	<-old.done // it fails, because it is fenced

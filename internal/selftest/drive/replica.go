@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline/strandline/internal/selftest/livecopy"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -110,14 +111,7 @@ func image(dir string) string { return dir + ".image" }
 
 // copyShard copies a shard directory, all but its lock, which dies with its process.
 func copyShard(from, to string) error {
-	err := os.CopyFS(to, os.DirFS(from))
-	// The open log may rename a file during the copy, which then has to start over.
-	for try := 1; errors.Is(err, os.ErrNotExist) && try < 10; try++ {
-		if err = os.RemoveAll(to); err == nil {
-			err = os.CopyFS(to, os.DirFS(from))
-		}
-	}
-	if err != nil {
+	if err := livecopy.Dir(to, from); err != nil {
 		return err
 	}
 	if err := os.Remove(filepath.Join(to, "LOCK")); err != nil && !errors.Is(err, os.ErrNotExist) {
