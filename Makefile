@@ -32,23 +32,13 @@ NO_RACE_TESTS = ^Test(SIGKILL|Soak|SabotagedRun|FailOver|LostCommits|Plants|OneS
 # page fault for every 2 KiB of it. It is much faster to clear that memory in place.
 RACE_OPTIONS = atexit_sleep_ms=0 clear_shadow_mmap_threshold=134217728
 RACE = GORACE='$(RACE_OPTIONS)' $(GOTEST) $(RACE_FLAGS) -skip '$(NO_RACE_TESTS)'
-# The drivers of outside servers. CI runs each of their long tests once: these sweeps without the
-# race detector, and the others with it.
-DRIVER_PKGS = catalog/postgres objstore/s3store objstore/miniostore
-DRIVER_SWEEPS = ^Test(Express|LostAnswer|Races|Twin)$$
-# make race-short leaves these to make race: harnesses, self-tests, formats and offline checks, the
-# command, whose code other packages run, and large inputs and sweeps.
-# make test runs them all.
-RACE_LATER_PKGS = /internal/(harness|selftest)/|/cmd/|/objstore/internal/s3test|/(catalog|check|cli|doctor|rebuild|segment)$$
-# The exceptions are the in-memory catalog and store, and the suites that all drivers share.
-RACE_HARNESSES = catalogtest memory memstore storetest
-# It also leaves out the packages in which neither the code nor a test starts a goroutine.
-CONCURRENT_PKGS = $(GO) list -e -f '{{.ImportPath}} {{.Dir}}' $(PKGS) | \
-	while read -r pkg dir; do ! grep -qsE '(^|[[:space:]])go [[:alnum:]_.]+[[(]|\.(Try)?Go\(|AfterFunc\(' "$$dir"/*.go || echo "$$pkg"; done
-RACE_SHORT_PKGS = $$($(CONCURRENT_PKGS) | grep -vE -e '$(RACE_LATER_PKGS)' $(DRIVER_PKGS:%=-e '/%$$')) $(RACE_HARNESSES:%=./internal/harness/%)
+# CI runs the race detector on the packages that share state between requests, and the release check on all.
+RACE_SHORT_PKGS = ./localtier/... ./internal/broker ./internal/kafka ./internal/kafka/topics ./internal/kafka/groups/... ./internal/kafka/transactions \
+	./internal/kafka/stored/partitions ./internal/httpapi ./internal/otlp ./internal/streams/... ./internal/mirror/... ./internal/assign \
+	./internal/server/access ./internal/server/memlimit ./internal/objcache/... ./internal/base/... ./coldload ./objstore ./client .
 LARGE_TESTS = DownloadedBytes PowerCutSeeds GroupWritePagesInAnyOrder
 
-.PHONY: help build image release tools test test-long test-cluster test-disk test-drivers test-packages test-rest test-sim test-sim-long checks release-check race race-compile race-short race-drivers
+.PHONY: help build image release tools test test-long test-cluster test-disk test-part test-postgres test-packages test-rest test-sim test-sim-long checks release-check race race-compile race-short
 .PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-kafka bench-gameday bench-check manifests deploy-check kafka-check verifycopy-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
@@ -64,33 +54,37 @@ image: ## build the container image IMAGE (default strandline), labelled with th
 release: ## build the release archives in dist/ without publishing them (needs goreleaser)
 	goreleaser release --snapshot --clean
 
-tools: ## build the pinned servers and programs that tests use (slow the first time)
-	@for tool in minio versitygw seaweedfs fakegcs collector telemetrygen; do $(GO) run ./internal/harness/realstore/toolbin $$tool >/dev/null || exit; done
+tools: ## build MinIO, the only server that CI builds (slow the first time)
+	@$(GO) run ./internal/harness/realstore/toolbin minio >/dev/null
 
 test: ## the quick tests, which need only Go
 	@$(GOTEST) -short $(PKGS)
 	@echo 'The quick tests passed. For the long ones, real servers, the race detector and lint, run: make checks'
 
 checks: ## everything that CI runs after make test
-	@tools/stages tools test-cluster test-rest -- race-compile lint api-check macos-check test-sim-long test-sim
+	@tools/stages tools test-cluster test-rest -- race-compile lint api-check test-sim-long test-sim
 
 # The stages after + mostly wait, or use one core.
 test-rest:
-	@tools/stages test-long race-short verifycopy-check deploy-check bench-check test-disk + race-drivers test-drivers kafka-check
+	@tools/stages test-long race-short deploy-check test-disk + kafka-check
 
-release-check: ## the long runs, resuming where this commit stopped (hours; PARTS="exhaustive race soak sim fuzz")
+release-check: ## everything that CI leaves out, resuming where this commit stopped (hours; PARTS="stores kafka ...")
 	@NO_RACE_PKGS='$(NO_RACE_PKGS)' tools/release-check $(PARTS)
 
 # Many of these packages start servers with real deadlines, so fewer run at once.
-test-long: ## in full, the tests that make test skips or reduces, except those of clusters, drivers and the simulator
-	$(GOTEST) -p $$((($(JOBS) * 2 + 1) / 3)) -long $$($(GO) list -e $(PKGS) | sed -e '\|/internal/harness/cluster$$|d' -e '\|/internal/harness/sim$$|d' $(DRIVER_PKGS:%=-e '\|/%$$|d') -e "s|^$$($(GO) list -m)|.|")
+test-long: ## in full, the tests that make test skips or reduces, except those of clusters and the simulator
+	$(GOTEST) -p $$((($(JOBS) * 2 + 1) / 3)) -long $$($(GO) list -e $(PKGS) | sed -e '\|/internal/harness/cluster$$|d' -e '\|/internal/harness/sim$$|d' -e "s|^$$($(GO) list -m)|.|")
 
 # Each of these tests runs about ten processes with real deadlines, so they get the machine to themselves.
 test-cluster: ## the long tests of whole clusters under faults
 	$(GOTEST) -long ./internal/harness/cluster
 
-test-drivers: ## the sweeps of the PostgreSQL catalog and the S3 drivers that race-drivers omits
-	$(GOTEST) -run '$(DRIVER_SWEEPS)' $(DRIVER_PKGS:%=./%)
+test-part: ## the tests that CI leaves to PART of the release check: exhaustive, stores, collector, sweeps or kafka
+	EXHAUSTIVE=1 $(GOTEST) -p 2 -part=$(PART) $(PKGS)
+
+test-postgres: ## the catalog's tests and the clusters that fail over, for tools/with-postgres
+	$(GOTEST) ./catalog/postgres
+	$(GOTEST) ./internal/harness/cluster -run '^Test(Soak|FailOver|LostCommits|MirroredRowsSurviveTheirDisk)$$' -modes=recommended
 
 test-disk: ## the quick tests of the log and the file store on a real disk, with the plain fdatasync
 	TMPDIR=$(or $(TMPDIR),/var/tmp) $(GOTEST) -short -tags nolinkname ./localtier/wal ./objstore/fsstore
@@ -108,21 +102,17 @@ test-sim: ## the simulator over SEEDS seeds (default 1000) starting at FROM (def
 race: ## in full and with the race detector, the tests of PKGS that run the product in-process
 	$(RACE) $$($(GO) list -e $(PKGS) | grep -vE '$(NO_RACE_PKGS)')
 
-# Fills the build cache for race-short and race-drivers, with the CPU time that test-cluster leaves.
+# Fills the build cache for race-short, with the CPU time that test-cluster leaves.
 race-compile:
-	GOGC=400 $(GO) list -export -test $(RACE_FLAGS) $(DRIVER_PKGS:%=./%) $(RACE_SHORT_PKGS) >/dev/null
+	GOGC=400 $(GO) list -export -test $(RACE_FLAGS) $(RACE_SHORT_PKGS) >/dev/null
 
 # It computes all the time, and in CI shares the cores with other stages, so fewer packages run at once.
 race-short: NO_RACE_TESTS := $(NO_RACE_TESTS)$(subst $() ,,$(LARGE_TESTS:%=|^Test%$$))
-race-short: ## the quick tests of the concurrent packages, with the race detector
+race-short: ## the quick tests of the packages that share state, with the race detector
 	$(RACE) -p $$((($(JOBS) + 1) / 2)) -short $(RACE_SHORT_PKGS)
 
-race-drivers: NO_RACE_TESTS := $(DRIVER_SWEEPS)
-race-drivers: ## the PostgreSQL catalog and both S3 drivers with the race detector
-	$(RACE) $(DRIVER_PKGS:%=./%)
-
-lint: ## gofumpt and golangci-lint, including vet and staticcheck
-	./tools/lint/run
+lint: ## gofumpt and golangci-lint, including vet and staticcheck, on the modules that changed since SINCE (default: the newest release)
+	./tools/lint/run $(or $(SINCE),$(NEWEST))
 
 vulncheck: ## check for known vulnerabilities with govulncheck
 	@mkdir -p .cache
@@ -166,9 +156,9 @@ manifests: ## render deploy/kubernetes from the Helm chart
 deploy-check: ## validate alert rules, dashboard, runbook, Helm chart, Kubernetes manifests and the Compose file
 	cd tools/deploycheck && $(GOTEST) ./...
 
-kafka-check: ## compare the binary with Apache Kafka, and run real clients and tools against it (KAFKA_PYTHON adds two clients; KAFKA_ENTRY=all repeats the suites through an entry)
+kafka-check: ## run real Kafka clients against the binary (EXHAUSTIVE=1 adds Apache Kafka's broker, tools and frameworks; KAFKA_PYTHON adds two clients; KAFKA_ENTRY=all repeats the suites through an entry)
 	-cd tools/kafkaclients/drivers && { npm ls >/dev/null 2>&1 || npm ci --ignore-scripts --no-audit --no-fund; }   # without Node, the KafkaJS tests skip
-	cd tools/kafkaclients && $(GOTEST) ./...
+	cd tools/kafkaclients && $(GOTEST) ./... $(FLAGS)
 
 verifycopy-check: ## test the verifier of MirrorMaker's copies
 	cd tools/verifycopy && $(GOTEST) ./...

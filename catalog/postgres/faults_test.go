@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/catalogtest"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/segment"
 )
@@ -92,6 +93,7 @@ func TestRetry(t *testing.T) {
 // verb that certainly did not commit is run again; one whose COMMIT was on the wire is
 // ErrAmbiguous: it did, or left nothing, and may be called again.
 func TestLostAnswer(t *testing.T) {
+	effort.Sweep(t)
 	ran, committed := map[string]bool{}, map[string]bool{}
 	sweep(t, func(a *arena, x race, i int) (hit bool) {
 		ran[x.name] = x.name != "a plan against commit" // which commits nothing

@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/catalogtest"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 )
@@ -218,6 +219,7 @@ func dump(ctx context.Context, t *testing.T, c catalog.Catalog) string {
 // wherever the second comes between two statements of the first. The referee is the
 // catalog in memory, which runs one verb at a time.
 func TestRaces(t *testing.T) {
+	effort.Sweep(t)
 	a := newArena(t)
 	for _, x := range slices.Concat(races, operators) {
 		t.Run(x.name, func(t *testing.T) {

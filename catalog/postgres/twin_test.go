@@ -9,11 +9,13 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/catalogtest"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memory"
 )
 
 // TestTwin runs the suite on this catalog and on the one in memory at once.
 func TestTwin(t *testing.T) {
+	effort.Sweep(t)
 	calls := 0
 	open := opener(t)
 	t.Run("suite", func(t *testing.T) {

@@ -23,6 +23,7 @@ import (
 	"go.opentelemetry.io/collector/pdata/plog/plogotlp"
 
 	callers "github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -81,6 +82,7 @@ func newRelay(t *testing.T) *relay {
 
 func (r *relay) start(t *testing.T) {
 	t.Helper()
+	effort.Collector(t)
 	binary := realstore.Tool(t, "collector")
 	r.process = exec.Command(binary, "--config", "file:"+r.config)
 	r.process.Stdout, r.process.Stderr = r.log, r.log
@@ -184,6 +186,7 @@ func awaitRecords(t *testing.T, base string, n int, streams ...string) {
 func TestCollector(t *testing.T) {
 	t.Parallel()
 	const kills, first, rest = 4, 2000, 300
+	effort.Collector(t)
 	realstore.Tool(t, "collector")
 	binary, dir := buildBinary(t), t.TempDir()
 	r := newRelay(t)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	processes "github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/harness/realstore"
 )
@@ -193,6 +194,7 @@ func runScenario(t *testing.T, script string) {
 // installWeed puts a weed in dir that serves S3 and the filer at these addresses, and uses no default port.
 func installWeed(t *testing.T, dir, s3, filer string) {
 	t.Helper()
+	effort.OtherStores(t)
 	weed := realstore.Tool(t, string(realstore.KindSeaweedFS))
 	ports, err := realstore.SeaweedFSPorts(s3)
 	if err != nil {
@@ -205,6 +207,7 @@ func installWeed(t *testing.T, dir, s3, filer string) {
 // installCollector puts an otelcol in dir that does not serve its own metrics, whose port is fixed.
 func installCollector(t *testing.T, dir string) {
 	t.Helper()
+	effort.Collector(t)
 	config := filepath.Join(dir, "no-metrics.yaml")
 	stopOnError(t, os.WriteFile(config, []byte("service: {telemetry: {metrics: {level: none}}}\n"), 0o600))
 	writeScript(t, filepath.Join(dir, "otelcol"), fmt.Sprintf(`exec %q "$@" --config %q`, realstore.Tool(t, "collector"), config))

@@ -26,6 +26,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/internal/harness/realstore"
@@ -84,6 +85,7 @@ const sentAtOnce = 50
 // telemetrygen sends the records of one worker to an endpoint.
 func telemetrygen(t *testing.T, endpoint, service string, more ...string) {
 	t.Helper()
+	effort.Collector(t)
 	binary := realstore.Tool(t, "telemetrygen")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/objstore/internal/gcstest"
 )
@@ -33,6 +34,7 @@ func TestFakeGCSServer(t *testing.T) {
 }
 
 func startEmulator(t *testing.T) string {
+	effort.OtherStores(t)
 	binary, dir := realstore.Tool(t, "fakegcs"), t.TempDir()
 	must(t, os.Mkdir(filepath.Join(dir, gcstest.Bucket), 0o700))
 	address, err := child.ReserveAddress()

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/bucket/doctor"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/internal/s3express"
 	"github.com/strandline/strandline/objstore/internal/s3test"
@@ -82,6 +83,7 @@ func openExpress(t *testing.T, s http.Handler, prefix string) *Driver {
 // TestExpress runs the conformance suite through the real client: session auth, the zonal
 // host name, shuffled pages with empty ones between.
 func TestExpress(t *testing.T) {
+	effort.Sweep(t)
 	if testing.Short() {
 		t.Skip("runs the conformance suite on two emulated buckets")
 	}

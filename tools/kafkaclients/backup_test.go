@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/harness/realstore"
 )
@@ -21,6 +22,7 @@ import (
 // TestStreamsResumesFromABackup destroys the recommended deployment while an exactly-once application
 // runs. On the restore, the application must count each surviving click exactly once.
 func TestStreamsResumesFromABackup(t *testing.T) {
+	effort.KafkaEcosystem(t)
 	t.Parallel()
 	requireJava(t)
 	remote := realstore.Own(t, realstore.KindMinio, false)

@@ -17,12 +17,14 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/strandline/strandline/internal/harness/apachekafka"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 )
 
 var debezium = flag.Bool("debezium", false, "add Debezium, which needs PostgreSQL, to TestKafkaConnect")
 
 func TestKafkaConnect(t *testing.T) {
+	effort.KafkaEcosystem(t)
 	t.Parallel()
 	requireJava(t)
 	t.Run("files", copyFileAcrossRestart)

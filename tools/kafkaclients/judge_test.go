@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 var (
@@ -125,6 +127,7 @@ func judgeAsSuperuser(t *testing.T, theirs, ours, cleaning *judged, intended dif
 
 // TestAgainstApacheKafka compares the replies of both brokers. Only the differences in the manual may remain.
 func TestAgainstApacheKafka(t *testing.T) {
+	effort.KafkaEcosystem(t)
 	t.Parallel()
 	intended := readDifferences(t)
 	token, tokens := tokenFile(t, "append,read,admin")

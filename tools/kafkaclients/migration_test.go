@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 // migration is the applications' view of a move between clusters.
@@ -63,6 +65,7 @@ func newMigration(t *testing.T) *migration {
 
 // TestComingFromKafka follows docs/guides/coming-from-kafka.md to Strandline, and mirrormaker.md back.
 func TestComingFromKafka(t *testing.T) {
+	effort.KafkaEcosystem(t)
 	t.Parallel()
 	m := newMigration(t)
 	app := m.startStreams()

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 // earliestLocal is the timestamp for which ListOffsets returns the first offset on the broker's disk.
@@ -53,6 +55,7 @@ func (c migrationCluster) awaitTiered(p topicPartition) {
 
 // TestImportFromTieredStorage has tiered partitions use up the size limit of responses that then stay empty.
 func TestImportFromTieredStorage(t *testing.T) {
+	effort.KafkaEcosystem(t)
 	t.Parallel()
 	const keys = 3000
 	gate := filepath.Join(t.TempDir(), "gate")

@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 // clicks produces the input of drivers/Clicks.java, and computes its results.
@@ -99,6 +101,7 @@ func clicksSettings(t *testing.T, app job) map[string]string {
 // TestKafkaStreams runs an application exactly-once as a user with ACLs. It then restores the
 // application's state and continues at-least-once with a limited token.
 func TestKafkaStreams(t *testing.T) {
+	effort.KafkaEcosystem(t)
 	t.Parallel()
 	requireJava(t)
 	owner, tokens := tokenFile(t, "append,read,admin")

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 const suiteList = "testdata/franz-go.txt"
@@ -25,6 +26,7 @@ const (
 
 // TestFranzGoSuite runs the integration tests of the pinned franz-go module.
 func TestFranzGoSuite(t *testing.T) {
+	effort.KafkaEcosystem(t)
 	want, tests := readSuiteList(t), filepath.Join(t.TempDir(), "kgo.test")
 	if output, err := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-w", "-o", tests, "github.com/twmb/franz-go/pkg/kgo").CombinedOutput(); err != nil {
 		t.Fatalf("build franz-go's tests: %v\n%s", err, output)

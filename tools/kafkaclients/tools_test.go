@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 const toolsPackage = "org.apache.kafka.tools."
@@ -84,6 +86,7 @@ var securityRuns = []toolRun{
 
 // TestKafkaTools runs Apache Kafka's command-line tools.
 func TestKafkaTools(t *testing.T) {
+	effort.KafkaEcosystem(t)
 	t.Parallel()
 	t.Run("plaintext", func(t *testing.T) {
 		t.Parallel()

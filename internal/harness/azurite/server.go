@@ -19,6 +19,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/service"
 
 	"github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 // The dummy account of every server, and the variable from which the driver reads its key.
@@ -104,6 +105,7 @@ func ForTest(t *testing.T) *Server {
 	if testing.Short() {
 		t.Skip("needs Azurite")
 	}
+	effort.OtherStores(t)
 	t.Setenv(KeyVariable, Key)
 	s, err := Start(t.Context(), t.TempDir())
 	if err != nil {

@@ -5,10 +5,13 @@ package cluster
 import (
 	"testing"
 	"time"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 // TestAzureFailovers moves shards between automatic writers whose bucket is on Azurite.
 func TestAzureFailovers(t *testing.T) {
+	effort.OtherStores(t)
 	least := map[string]int{"rows compared at the end": 1, "takeovers": 1}
 	scenario{
 		Servers: Servers{Postgres: true, Azure: true}, auto: true, sharedOnly: true,

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 func testBank(t *testing.T, writers, instances int, script func(*chaos)) {
@@ -43,6 +45,7 @@ func soakTransactions(t *testing.T) {
 
 // TestExactlyOnce is a short, scripted form of the transactions soak.
 func TestExactlyOnce(t *testing.T) {
+	effort.KafkaEcosystem(t)
 	testBank(t, 2, 1, func(c *chaos) {
 		inject := func(name string, f func()) {
 			c.event("%s", name)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -32,9 +33,12 @@ func TestEndToEnd(t *testing.T) {
 		r.followUnpublished(r.nameOn(1, "small"), r.client(survivor))
 		r.follow(r.nameOn(2, "small"), r.client(survivor), client.ReadOptions{Owner: true})
 		r.produce()
-		services := []string{r.nameOn(1, "otlp-grpc"), r.nameOn(0, "otlp-http")}
-		r.sendOTLP(services[0], survivor.proc.Load().listening("grpc://"))
-		r.sendOTLP(services[1], survivor.url())
+		var services []string
+		if effort.Exhaustive() { // CI does not build telemetrygen
+			services = []string{r.nameOn(1, "otlp-grpc"), r.nameOn(0, "otlp-http")}
+			r.sendOTLP(services[0], survivor.proc.Load().listening("grpc://"))
+			r.sendOTLP(services[1], survivor.url())
+		}
 		const halfCut = 2500 * time.Millisecond // a whole cut outlasts the lease
 		for _, f := range []fault{
 			{name: "start", inject: func() {}},

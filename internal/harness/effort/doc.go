@@ -1,3 +1,3 @@
-// Package effort tells a test whether to run its longest variant. CI runs a smaller one that
-// makes the same kinds of checks, and make release-check runs the longest.
+// Package effort tells a test how much to run. CI leaves some tests to a part of make release-check,
+// and runs smaller variants of others that make the same kinds of checks.
 package effort

@@ -1,6 +1,38 @@
 package effort
 
-import "os"
+import (
+	"os"
+	"testing"
+)
 
-// Exhaustive reports whether the environment has EXHAUSTIVE=1.
-func Exhaustive() bool { return os.Getenv("EXHAUSTIVE") == "1" }
+// SkipMessage is the reason that a test gives when it is left to the release check.
+const SkipMessage = "left to make release-check"
+
+// Parts maps parts of the release check to the functions below. A part runs every test that can reach its function.
+var Parts = map[string]string{
+	"exhaustive": "Exhaustive", "stores": "OtherStores", "collector": "Collector", "sweeps": "Sweep", "kafka": "KafkaEcosystem",
+}
+
+// Exhaustive reports whether a test should run its longest variant.
+func Exhaustive() bool { return InReleaseCheck() }
+
+// InReleaseCheck reports whether the environment has EXHAUSTIVE=1, which the release check sets.
+func InReleaseCheck() bool { return os.Getenv("EXHAUSTIVE") == "1" }
+
+// OtherStores marks a test that needs an object store server other than MinIO.
+func OtherStores(t testing.TB) { leaveToReleaseCheck(t) }
+
+// Collector marks a test that needs the OpenTelemetry Collector or telemetrygen.
+func Collector(t testing.TB) { leaveToReleaseCheck(t) }
+
+// Sweep marks a test that takes a driver through every fault or interleaving.
+func Sweep(t testing.TB) { leaveToReleaseCheck(t) }
+
+// KafkaEcosystem marks a test that needs Apache Kafka's broker, tools or frameworks, or a client's own test suite.
+func KafkaEcosystem(t testing.TB) { leaveToReleaseCheck(t) }
+
+func leaveToReleaseCheck(t testing.TB) {
+	if !InReleaseCheck() {
+		t.Skip(SkipMessage)
+	}
+}

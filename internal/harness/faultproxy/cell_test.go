@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/miniostore"
@@ -48,26 +47,27 @@ var openers = map[string]func(ctx context.Context, endpoint, bucket string, s *r
 func cells(t *testing.T, f func(t *testing.T, c *cell)) {
 	t.Helper()
 	diagonal(t, f)
-	if !effort.Exhaustive() {
-		return // the drivers' own tests run all four pairs
-	}
-	runCell(t, "miniostore", realstore.Minio(t), f)
-	runCell(t, "s3store", realstore.Versitygw(t), f)
+	runCell(t, "miniostore", realstore.KindMinio, f)
+	runCell(t, "s3store", realstore.KindVersitygw, f)
 }
 
 // diagonal runs f for each driver and each server once: for long tests whose subject is
 // the Store.
 func diagonal(t *testing.T, f func(t *testing.T, c *cell)) {
 	t.Helper()
-	runCell(t, "miniostore", realstore.Versitygw(t), f)
-	runCell(t, "s3store", realstore.Minio(t), f)
+	runCell(t, "miniostore", realstore.KindVersitygw, f)
+	runCell(t, "s3store", realstore.KindMinio, f)
 }
 
-func runCell(t *testing.T, driver string, s *realstore.Server, f func(t *testing.T, c *cell)) {
+func runCell(t *testing.T, driver string, kind realstore.Kind, f func(t *testing.T, c *cell)) {
 	t.Helper()
-	t.Run(driver+"/"+string(s.Kind), func(t *testing.T) {
+	server := realstore.Minio
+	if kind == realstore.KindVersitygw {
+		server = realstore.Versitygw
+	}
+	t.Run(driver+"/"+string(kind), func(t *testing.T) {
 		t.Parallel()
-		f(t, newCell(t, driver, s))
+		f(t, newCell(t, driver, server(t)))
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -34,6 +35,7 @@ var forms = []form{
 // recorded of its uploads, brings the bucket to the same end. After each step of each run
 // the bucket is consistent.
 func TestSweep(t *testing.T) {
+	effort.Sweep(t)
 	diagonal(t, func(t *testing.T, c *cell) { c.sweep(t, forms) })
 }
 

@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 // go test starts the test binaries of a -long run through the running program, which here is this test.
@@ -17,11 +19,11 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// module writes the files of a module named m, and returns its directory.
-func module(t *testing.T, files map[string]string) string {
+// module writes the files of a module, and returns its directory.
+func module(t *testing.T, name string, files map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
-	files["go.mod"] = "module m\ngo 1.24\n"
+	files["go.mod"] = "module " + name + "\ngo 1.24\n"
 	for name, text := range files {
 		path := filepath.Join(dir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
@@ -36,7 +38,7 @@ func module(t *testing.T, files map[string]string) string {
 
 func TestFindLongTests(t *testing.T) {
 	t.Parallel()
-	got, err := findLongTests(module(t, map[string]string{
+	g, err := readGraph(module(t, "m", map[string]string{
 		"server/server.go": `package srv; import "testing"
 			func Start(t testing.TB) { require(t) }
 			func require(t testing.TB) { if testing.Short() { t.Skip() } }
@@ -77,7 +79,7 @@ func TestFindLongTests(t *testing.T) {
 		"m/a": {"FuzzSeeds", "TestDirect", "TestExternal", "TestHook", "TestInterface", "TestMethod", "TestRenamedImport", "TestSubtest", "TestVariable"},
 		"m/b": {"TestAfterMain"},
 	}
-	if err != nil || !reflect.DeepEqual(got, want) {
+	if got := g.testsReaching(short); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, %v\nwant %v", got, err, want)
 	}
 }
@@ -88,7 +90,11 @@ func TestRun(t *testing.T) {
 	}
 	t.Parallel()
 	const header = `package p; import ("os"; "testing"); var _ = os.Exit;`
-	dir := module(t, map[string]string{
+	const marked = `package p; import ("testing"; "` + effortPackage + `");`
+	dir := module(t, strings.TrimSuffix(effortPackage, "/effort"), map[string]string{
+		"effort/effort.go":  `package effort; import "testing"; func Sweep(t testing.TB) { t.Skip("` + effort.SkipMessage + `") }; func Exhaustive() {}`,
+		"parts/p_test.go":   marked + `func TestSweep(t *testing.T) { effort.Sweep(t) }; func TestLarge(t *testing.T) { effort.Exhaustive() }; func TestOther(t *testing.T) {}`,
+		"nopart/n_test.go":  header + `func TestNoPart(t *testing.T) { t.Skip("` + effort.SkipMessage + `") }`,
 		"a/a_test.go":       header + `func TestA(t *testing.T) { if testing.Short() { t.Skip() } }; func TestB(t *testing.T) {}`,
 		"b/b_test.go":       header + `func TestB(t *testing.T) { if testing.Short() { t.Skip() } }; func TestA(t *testing.T) {}`,
 		"skips/s_test.go":   header + `func TestSkips(t *testing.T) { t.Skip("no server") }`,
@@ -104,6 +110,10 @@ func TestRun(t *testing.T) {
 	}{
 		{"-short ./a ./b", "2 tests passed, 0 failed, 2 skipped", true, true},
 		{"-long ./a ./b ./skips", "2 tests passed, 0 failed, 0 skipped", true, true},
+		{"./parts", "2 tests passed, 0 failed, 1 skipped", true, true},
+		{"-part=exhaustive ./parts ./a", "1 tests passed, 0 failed, 0 skipped", true, true},
+		{"-part=typo ./parts", "", true, false},
+		{"./nopart", "TestNoPart", true, false},
 		{"-short ./skips", "no server", true, false},
 		{"./skips", "no server", false, true},
 		{"-long ./always", "TestAlways", true, false},

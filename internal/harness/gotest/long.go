@@ -38,12 +38,14 @@ type graph struct {
 
 var testName = regexp.MustCompile(`^(Test|Fuzz)($|[^a-z])`)
 
-// findLongTests returns the tests of the module in dir that can reach testing.Short, through
-// helpers in any of its packages or through TestMain.
-func findLongTests(dir string) (testSet, error) {
+// short is what makes a test long.
+var short = symbol{pkg: "testing", name: "Short"}
+
+// readGraph parses the module in dir.
+func readGraph(dir string) (graph, error) {
 	packages, err := listPackages(dir, "./...")
 	if err != nil {
-		return nil, err
+		return graph{}, err
 	}
 	g := graph{users: map[symbol][]symbol{}, tests: map[symbol]string{}, pkgNames: map[string]string{}}
 	for _, p := range packages {
@@ -53,27 +55,33 @@ func findLongTests(dir string) (testSet, error) {
 		for _, name := range slices.Concat(p.GoFiles, p.TestGoFiles, p.XTestGoFiles) {
 			file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
 			if err != nil {
-				return nil, err
+				return graph{}, err
 			}
 			g.addFile(p, file, strings.HasSuffix(name, "_test.go"))
 		}
 	}
-	long := testSet{}
-	for s := range g.reaching(symbol{pkg: "testing", name: "Short"}) {
-		if pkg, ok := g.tests[s]; ok {
-			long[pkg] = append(long[pkg], s.name)
-		}
-	}
-	for _, names := range long {
-		slices.Sort(names)
-	}
-	return long, nil
+	return g, nil
 }
 
-// reaching returns the symbols that mention target, directly or through others.
-func (g graph) reaching(target symbol) map[symbol]bool {
+// testsReaching returns the tests that can reach one of the targets, through helpers in any of the
+// module's packages or through TestMain.
+func (g graph) testsReaching(targets ...symbol) testSet {
+	tests := testSet{}
+	for s := range g.reaching(targets) {
+		if pkg, ok := g.tests[s]; ok {
+			tests[pkg] = append(tests[pkg], s.name)
+		}
+	}
+	for _, names := range tests {
+		slices.Sort(names)
+	}
+	return tests
+}
+
+// reaching returns the symbols that mention a target, directly or through others.
+func (g graph) reaching(targets []symbol) map[symbol]bool {
 	found := map[symbol]bool{}
-	for queue := []symbol{target}; len(queue) > 0; queue = queue[1:] {
+	for queue := slices.Clone(targets); len(queue) > 0; queue = queue[1:] {
 		for _, user := range g.users[queue[0]] {
 			if !found[user] {
 				found[user] = true

@@ -14,7 +14,7 @@ func main() {
 	var err error
 	switch args := os.Args[1:]; {
 	case len(args) < 3:
-		err = errors.New("usage: tools/gotest NAME [-long] GO_TEST_ARGUMENT")
+		err = errors.New("usage: tools/gotest NAME [-long | -part=PART] GO_TEST_ARGUMENT")
 	case args[0] == execFlag:
 		err = execSelected(args[1], args[2:])
 	default:
@@ -34,24 +34,24 @@ type job struct {
 	out     io.Writer
 }
 
-func (j job) run(args []string) (err error) {
-	onlyLong, short := slices.Contains(args, "-long"), slices.Contains(args, "-short")
-	if onlyLong && short {
-		return errors.New("-long runs tests in full; remove -short")
+func (j job) run(args []string) error {
+	targets, args, err := selector(args)
+	if err != nil {
+		return err
 	}
-	var long testSet
-	if onlyLong || short && j.noSkips {
-		if long, err = findLongTests(j.dir); err != nil {
+	var g graph
+	if len(targets) > 0 || j.noSkips {
+		if g, err = readGraph(j.dir); err != nil {
 			return err
 		}
 	}
 	r := newReport(j.out)
-	if onlyLong {
-		if args, r.required, err = selectTests(j.dir, j.record+".selected", long, args); err != nil {
+	if len(targets) > 0 {
+		if args, r.required, err = selectTests(j.dir, j.record+".selected", g.testsReaching(targets...), args); err != nil {
 			return err
 		}
 	}
-	r.short, r.noSkips, r.long = short, j.noSkips, long
+	r.short, r.noSkips, r.tiers = slices.Contains(args, "-short"), j.noSkips, g.tiers()
 	err = j.goTest(args, r)
 	return errors.Join(r.finish(filepath.Base(j.record)), err)
 }

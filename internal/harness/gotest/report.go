@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 // The totals list the slowest tests, to show where a stage's time goes.
@@ -34,7 +36,7 @@ type event struct {
 // report is the io.Writer that reads the output of go test -json.
 type report struct {
 	short, noSkips bool
-	long           testSet // may be skipped in a short run
+	tiers          tiers
 	required       testSet // must run
 
 	out     io.Writer
@@ -45,7 +47,7 @@ type report struct {
 	slow    []event
 	failed  []failure
 	skipped []string // with their reasons
-	left    int      // tests that a short run skipped as expected
+	left    int      // skipped tests that a slower tier runs
 }
 
 func newReport(out io.Writer) *report {
@@ -98,8 +100,7 @@ func (r *report) endTest(e event) {
 		r.failed = append(r.failed, failure{e.testID, messageLines(r.output[e.Package][e.Test])})
 		return
 	case "skip":
-		top, _, _ := strings.Cut(e.Test, "/")
-		if r.short && (!r.noSkips || slices.Contains(r.long[e.Package], top)) {
+		if r.runsInAnotherTier(e.testID) {
 			r.left++
 		} else {
 			reason := slices.DeleteFunc(r.output[e.Package][e.Test], func(line string) bool { return strings.Contains(line, "--- SKIP") })
@@ -107,6 +108,18 @@ func (r *report) endTest(e event) {
 		}
 	}
 	delete(r.output[e.Package], e.Test)
+}
+
+// runsInAnotherTier reports whether a skipped test is one that a slower tier runs.
+func (r *report) runsInAnotherTier(id testID) bool {
+	top, _, _ := strings.Cut(id.Test, "/")
+	if strings.Contains(strings.Join(r.output[id.Package][id.Test], ""), effort.SkipMessage) {
+		return !r.noSkips || slices.Contains(r.tiers.release[id.Package], top)
+	}
+	if !r.short {
+		return false
+	}
+	return !r.noSkips || slices.Contains(r.tiers.long[id.Package], top)
 }
 
 // endPackage prints the output of the tests that failed or never ended, then the package's result.

@@ -21,7 +21,7 @@ func selectTests(dir, file string, tests testSet, args []string) (rewritten []st
 	for _, arg := range args {
 		if arg == "." || strings.HasPrefix(arg, "./") {
 			patterns = append(patterns, arg)
-		} else if arg != "-long" {
+		} else {
 			flags = append(flags, arg)
 		}
 	}
@@ -42,7 +42,7 @@ func selectTests(dir, file string, tests testSet, args []string) (rewritten []st
 		}
 	}
 	if len(selected) == 0 {
-		return nil, nil, fmt.Errorf("no test in %v depends on -short; make test runs them in full", patterns)
+		return nil, nil, fmt.Errorf("no test in %v belongs to this tier or part", patterns)
 	}
 	text, err := json.Marshal(byDir)
 	if err != nil {

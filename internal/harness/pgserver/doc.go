@@ -7,7 +7,7 @@
 //	  .Promote(t)        makes that copy the primary
 //	Open(ctx, Options) the same for a program without a testing.T
 //
-// The programs come from /usr/lib/postgresql, pg_config or PATH. The package installs nothing:
+// The programs come from $PGBIN, /usr/lib/postgresql, pg_config or PATH. The package installs nothing:
 // without them a test is skipped with installation instructions, and CI fails on any skip.
 // A server that is installed but does not start fails the test.
 //

@@ -12,20 +12,26 @@ import (
 	"strings"
 )
 
-var errNotInstalled = errors.New("no PostgreSQL server found; install version 15 or newer " +
+var errNotInstalled = errors.New("no PostgreSQL server found; install version 14 or newer " +
 	"(apt-get install postgresql, brew install postgresql, or without root: conda install -c conda-forge postgresql) " +
 	"and, except on Debian and Ubuntu, put initdb on PATH")
 
 // place is where the programs are looked for. Tests have places of their own.
 type place struct {
+	chosen   string // if set, the only folder to use
 	versions string // holds VERSION/bin, as Debian lays them out
 	pgConfig string // the program that knows where others put them
 }
 
-func debian() place { return place{versions: "/usr/lib/postgresql", pgConfig: "pg_config"} }
+func debian() place {
+	return place{chosen: os.Getenv("PGBIN"), versions: "/usr/lib/postgresql", pgConfig: "pg_config"}
+}
 
 // programs returns the folder with initdb, postgres and pg_basebackup.
 func (p place) programs(ctx context.Context) (string, error) {
+	if p.chosen != "" {
+		return p.chosen, nil
+	}
 	if bin := p.find(ctx); bin != "" {
 		return bin, nil
 	}

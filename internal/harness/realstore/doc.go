@@ -11,7 +11,7 @@
 //	seaweedfs.go    what SeaweedFS needs in addition; it runs without TLS
 //	testing.go      one server a test binary
 //
-// Only -short skips these tests: a server that does not build or start fails the test.
+// CI runs only MinIO, and -short no server. A server that does not build or start fails the test.
 // Servers are ended by their process id, and on Linux the kernel ends them if the test
 // process is killed.
 //

@@ -16,11 +16,13 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 // SeaweedFS is the test binary's SeaweedFS server. The test must not stop it.
 func SeaweedFS(t testing.TB) *Server {
 	t.Helper()
+	effort.OtherStores(t)
 	return sharedServer(t, KindSeaweedFS)
 }
 

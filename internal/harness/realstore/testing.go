@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 // shared holds the one server of each kind that a test binary runs. It is package-level
@@ -49,11 +51,14 @@ func closeShared() error {
 	return errors.Join(errs...)
 }
 
-// Tool returns the path of a pinned program, or skips the test under -short.
+// Tool returns the path of a pinned program that only the release check builds, or skips the test under -short.
 func Tool(t testing.TB, name string) string {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("needs " + name)
+	}
+	if !effort.InReleaseCheck() {
+		t.Fatalf("CI does not build %s; first call the function of package effort that names this test's part of the release check", name)
 	}
 	binary, err := Build(t.Context(), name)
 	if err != nil {
@@ -71,6 +76,7 @@ func Minio(t testing.TB) *Server {
 // Versitygw is the test binary's versitygw server. The test must not stop it.
 func Versitygw(t testing.TB) *Server {
 	t.Helper()
+	effort.OtherStores(t)
 	return sharedServer(t, KindVersitygw)
 }
 
@@ -102,6 +108,9 @@ func Own(t testing.TB, kind Kind, secure bool) *Server {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("needs an S3 server")
+	}
+	if kind != KindMinio {
+		effort.OtherStores(t)
 	}
 	s, err := start(context.Background(), kind, t.TempDir(), secure)
 	if err != nil {
