@@ -99,7 +99,7 @@ func (a *deleteCommands) runErasure(ctx context.Context, tg target, r client.Era
 	err := a.runDeletion(ctx, tg, node.ModeWrite, deletion{
 		prefix: r.Prefix, allStreams: r.AllStreams,
 		here: func(s *broker.Session, _ []catalog.Topology) (err error) {
-			done, err = httpapi.Erase(ctx, s, r)
+			done, err = httpapi.Erase(ctx, s, r, nil)
 			return err
 		},
 		atServer: func(c *client.Client) (err error) {

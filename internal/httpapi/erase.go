@@ -26,7 +26,7 @@ func (s *server) erase(w http.ResponseWriter, r *http.Request) {
 	}
 	session := s.session(w, r)
 	stop := keepAlive(w, keepAliveEvery)
-	out, err := Erase(r.Context(), session, request)
+	out, err := Erase(r.Context(), session, request, s.NewDecoder)
 	begun := stop()
 	writeWithin(w, writeTime)
 	switch {
@@ -74,10 +74,14 @@ func keepAlive(w http.ResponseWriter, every time.Duration) (stop func() (begun b
 }
 
 // Erase runs a request in a session, for the route and for a command without a server. Unchecked rows are no error.
-func Erase(ctx context.Context, session *broker.Session, r sdk.EraseRequest) (sdk.Erased, error) {
+// newDecoder is nil without a schema registry.
+func Erase(ctx context.Context, session *broker.Session, r sdk.EraseRequest, newDecoder func(onlyTopic string) SchemaDecoder) (sdk.Erased, error) {
 	q, matcher, err := eraseQuery(&r)
 	if err != nil {
 		return sdk.Erased{}, err
+	}
+	if matcher != nil {
+		matcher.SetDecoders(matchDecoders(ctx, session, &r, newDecoder))
 	}
 	done, err := session.Erase(ctx, q)
 	if err != nil {
@@ -111,7 +115,7 @@ func eraseQuery(r *sdk.EraseRequest) (broker.Erase, *rowformat.Matcher, error) {
 	if len(r.Positions) > rowformat.MaxMatchValues {
 		return q, nil, fmt.Errorf("%w: one request can have %d positions; split them", broker.ErrInvalid, rowformat.MaxMatchValues)
 	}
-	criteria := rowformat.Criteria{Where: r.Where, Contains: r.Contains}
+	criteria := rowformat.Criteria{Where: r.Where, Contains: r.Contains, Combine: rowformat.Any}
 	for _, key := range r.Keys {
 		criteria.Keys = append(criteria.Keys, []byte(key))
 	}

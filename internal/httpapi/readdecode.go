@@ -1,12 +1,14 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
 	"path"
 	"strconv"
 
+	sdk "github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/otlp/otlprow"
@@ -70,12 +72,44 @@ func (s *server) decoderFor(w http.ResponseWriter, r *http.Request, session *bro
 		return recordDecoder{}
 	}
 	w.Header().Add("Vary", decodeHeader)
-	onlyTopic := path.Base(path.Dir(stream))
-	if rights, err := session.Rights(access.View); err == nil && rights.Streams == nil {
+	onlyTopic := topicOfPartition(stream)
+	if seesAllSchemas(session, access.View) {
 		onlyTopic = ""
 	}
 	return recordDecoder{r.Context(), s.NewDecoder(onlyTopic)}
 }
+
+// matchDecoders returns the decoders of an erasure, or nil. A limited token gets only the schemas of the
+// topic that its request names, as in a read, and none for a prefix.
+func matchDecoders(ctx context.Context, session *broker.Session, r *sdk.EraseRequest, open func(onlyTopic string) SchemaDecoder) func() rowformat.RecordDecoder {
+	if open == nil {
+		return nil
+	}
+	onlyTopic := ""
+	if !seesAllSchemas(session, access.Admin) {
+		if r.Topic == "" && r.Stream == "" {
+			refusal := &rowformat.Decoded{Error: "a limited token can decode only the records of a topic that it names"}
+			return func() rowformat.RecordDecoder { return func([]byte, bool) *rowformat.Decoded { return refusal } }
+		}
+		onlyTopic = cmp.Or(r.Topic, topicOfPartition(r.Stream))
+	}
+	return func() rowformat.RecordDecoder {
+		schemas := open(onlyTopic)
+		return func(data []byte, isKey bool) *rowformat.Decoded {
+			if isKey {
+				return schemas.Key(ctx, data)
+			}
+			return schemas.Value(ctx, data)
+		}
+	}
+}
+
+func seesAllSchemas(session *broker.Session, scope string) bool {
+	rights, err := session.Rights(scope)
+	return err == nil && rights.Streams == nil
+}
+
+func topicOfPartition(stream string) string { return path.Base(path.Dir(stream)) }
 
 func (d recordDecoder) decode(key []byte, row *segment.Row) decodedFields {
 	return decodedFields{Payload: d.schemas.Value(d.ctx, row.Payload), Key: d.schemas.Key(d.ctx, key), Log: logOf(row)}

@@ -114,7 +114,7 @@ func (s *fieldSearch) mayMatch(first byte) bool {
 func (s *fieldSearch) offer(name, value []byte) {
 	switch n := len(name); {
 	case s.test != nil:
-		s.test.offer(s.path, name, value)
+		s.test.offer(name, value)
 	case s.members != nil:
 		s.members.offer(s.path, name, value)
 	case n < s.longest || n > len(s.path) || string(name) != s.path[:n]:

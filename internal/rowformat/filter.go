@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"unicode/utf8"
 
-	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/otlp/otlprow"
 	"github.com/strandline/strandline/segment"
 )
@@ -19,7 +18,7 @@ var ErrFilterText = fmt.Errorf("use 1 to %d bytes of UTF-8 text", MaxFilterBytes
 // Filter selects the rows of one read by a text and a severity. A row must have both, if both are
 // given. It is safe for concurrent use.
 type Filter struct {
-	text       *Matcher         // nil matches every row
+	text       *rowSearch       // nil matches every row
 	least      otlprow.Severity // 0 matches every row
 	noSeverity atomic.Bool
 }
@@ -34,9 +33,7 @@ func NewFilter(contains, severity string) (_ *Filter, err error) {
 	}
 	f := new(Filter)
 	if contains != "" {
-		if f.text, err = NewMatcher(Criteria{Contains: []string{contains}}); err != nil {
-			return nil, err
-		}
+		f.text = newRowSearch(contains)
 	}
 	if severity != "" {
 		if f.least, err = otlprow.ParseSeverity(severity); err != nil {
@@ -55,7 +52,7 @@ func (f *Filter) NewMatch() func(row *segment.Row, partition bool) bool {
 	if f.text == nil {
 		return func(row *segment.Row, _ bool) bool { return f.hasSeverity(row.Payload) }
 	}
-	text := f.text.Clone()
+	text := f.text.clone()
 	return func(row *segment.Row, partition bool) bool {
 		return text.rowContains(row, partition) && f.hasSeverity(row.Payload)
 	}
@@ -64,7 +61,7 @@ func (f *Filter) NewMatch() func(row *segment.Row, partition bool) bool {
 // MatchDecoded tests a row that did not match by a text that was decoded from it. Unlike the
 // other methods, it is for one goroutine.
 func (f *Filter) MatchDecoded(row *segment.Row, decoded string) bool {
-	return f.text != nil && f.text.Contains([]byte(decoded)) && f.hasSeverity(row.Payload)
+	return f.text != nil && f.text.match([]byte(decoded)) && f.hasSeverity(row.Payload)
 }
 
 func (f *Filter) hasSeverity(payload []byte) bool {
@@ -75,15 +72,4 @@ func (f *Filter) hasSeverity(payload []byte) bool {
 		f.noSeverity.Store(true)
 	}
 	return false
-}
-
-// rowContains is RecordContains for a stored row, or one whose attributes are explicit.
-func (m *Matcher) rowContains(row *segment.Row, partition bool) bool {
-	if len(row.Txn) == 0 {
-		return m.payloadContains(row.Payload)
-	}
-	if isStoredRecord := partition && m.record.Decode(row); !isStoredRecord {
-		m.record, _ = topic.FromExplicit(*row)
-	}
-	return m.RecordContains(&m.record)
 }

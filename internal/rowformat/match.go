@@ -1,6 +1,7 @@
 package rowformat
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -19,16 +20,33 @@ const (
 	maxMatchPaths  = 100
 )
 
-// Criteria select the rows that match any of their values. The values are often personal data, so
-// they appear in no error, and Criteria print as "(redacted)".
+// Combine says how the conditions of Criteria combine.
+type Combine uint8
+
+// The zero value is Any, but is refused if Criteria.Where has several paths.
+const (
+	Any Combine = iota + 1
+	All
+)
+
+// ErrCombine is the error for several paths without a Combine.
+var ErrCombine = errors.New("where has different paths; choose whether all or any of them must match")
+
+// Criteria select rows. Each path of Where is a condition, and so are Contains and Keys. Any value
+// meets its condition. The values are often personal data, so they appear in no error, and Criteria
+// print as "(redacted)".
 type Criteria struct {
 	// Where has the values of each dotted path in a JSON payload or OTLP log record. A value matches a string with
 	// that text, and a number or boolean that it spells. A JSON string in quotes also matches like its text.
 	Where map[string][]string
-	// Contains has texts to find in any case, in the payload, key, headers and transaction ID.
+	// Contains has texts to find as whole values in any case, in the payload, key, headers and transaction ID.
 	Contains []string
 	// Keys are exact keys of Kafka records.
 	Keys [][]byte
+
+	Combine Combine
+	// Substring lets Contains match a part of a longer value, and the bytes of a binary row.
+	Substring bool
 }
 
 const redacted = "(redacted)"
@@ -53,6 +71,9 @@ func (c Criteria) check() error {
 	}
 	if len(c.Where) > maxMatchPaths {
 		return fmt.Errorf("where has %d paths and the limit is %d; split the request", len(c.Where), maxMatchPaths)
+	}
+	if len(c.Where) > 1 && c.Combine == 0 {
+		return ErrCombine
 	}
 	var size criteriaSize
 	for _, path := range slices.Sorted(maps.Keys(c.Where)) {
@@ -102,79 +123,202 @@ func (s *criteriaSize) add(name string, index, bytes int) error {
 	return nil
 }
 
-// Matcher tests rows against Criteria, in one pass however many values they have. It is for one goroutine.
-type Matcher struct {
-	fields fieldMatcher
-	texts  textMatcher
-	otlp   renderedMatcher
-	keys   map[string]struct{}
-
-	record topic.Record
-	header []byte
+// MemoryBytes estimates what a Matcher and its clones allocate for the values.
+func (c Criteria) MemoryBytes() int64 {
+	const (
+		fixedBytes = 1 << 20
+		// A value has an entry, a share of a filter, and a byte in each clone.
+		valueBytes = 48
+		// Decomposing accents makes a text longer.
+		textFactor = 2
+	)
+	values, textBytes := len(c.Contains)+len(c.Keys), 0
+	for _, text := range c.Contains {
+		textBytes += len(text)
+	}
+	for _, list := range c.Where {
+		values += len(list)
+	}
+	return fixedBytes + int64(values)*valueBytes + int64(textBytes)*textFactor
 }
 
-// NewMatcher validates the criteria.
+// Matcher is the one place that decides whether a row matches Criteria, does not match, or is uncertain.
+// It takes one pass however many values they have. It is for one goroutine.
+type Matcher struct {
+	*matchTables
+
+	findings   findings
+	conditions []*condition
+	contains   containsMatcher
+	key        condition
+	fields     fieldMatcher
+
+	decode RecordDecoder // may be nil
+	record topic.Record
+}
+
+// matchTables are shared between clones.
+type matchTables struct {
+	criteria   Criteria
+	values     int
+	texts      *textSet // nil without Contains
+	keys       valueIndex
+	paths      []*pathValues // sorted
+	newDecoder func() RecordDecoder
+}
+
+// NewMatcher validates the criteria, which must not change afterwards.
 func NewMatcher(c Criteria) (*Matcher, error) {
 	if err := c.check(); err != nil {
 		return nil, err
 	}
-	m := &Matcher{fields: newFieldMatcher(c.Where), texts: textMatcher{set: newTextSet(c.Contains)}, keys: make(map[string]struct{}, len(c.Keys))}
-	m.otlp = newRenderedMatcher(c.Contains)
-	for _, key := range c.Keys {
-		m.keys[string(key)] = struct{}{}
+	t, speller := &matchTables{criteria: c, values: len(c.Contains) + len(c.Keys)}, new(speller)
+	if len(c.Contains) > 0 {
+		t.texts = newTextSet(c.Contains, speller)
 	}
-	return m, nil
+	t.keys = newValueIndex(len(c.Keys))
+	for i, key := range c.Keys {
+		t.keys.add(key, i)
+	}
+	t.keys.sort()
+	for _, path := range slices.Sorted(maps.Keys(c.Where)) {
+		t.paths = append(t.paths, newPathValues(path, c.Where[path], t.values, speller))
+		t.values += len(c.Where[path])
+	}
+	return t.newMatcher(), nil
+}
+
+func (t *matchTables) newMatcher() *Matcher {
+	m := &Matcher{matchTables: t, findings: findings{byValue: make([]finding, t.values)}}
+	if t.texts != nil {
+		m.contains = containsMatcher{prefilter: prefilter{set: t.texts}, substring: t.criteria.Substring}
+		m.conditions = append(m.conditions, &m.contains.condition)
+	}
+	if len(t.criteria.Keys) > 0 {
+		m.conditions = append(m.conditions, &m.key)
+	}
+	for _, path := range t.paths {
+		test := &fieldTest{pathValues: path}
+		m.fields.searches = append(m.fields.searches, fieldSearch{path: path.path, test: test})
+		m.conditions = append(m.conditions, &test.condition)
+	}
+	for _, c := range m.conditions {
+		c.findings = &m.findings
+	}
+	if t.newDecoder != nil {
+		m.decode = t.newDecoder()
+	}
+	return m
 }
 
 // Clone returns a Matcher for another goroutine. It shares the tables.
-func (m *Matcher) Clone() *Matcher {
-	return &Matcher{fields: m.fields.clone(), texts: textMatcher{set: m.texts.set}, otlp: m.otlp.clone(), keys: m.keys}
+func (m *Matcher) Clone() *Matcher { return m.newMatcher() }
+
+// SetDecoders must precede Clone. It calls newDecoder, which may be nil, once for m and once for each clone.
+// Without a decoder, Avro and Protobuf records are uncertain.
+func (m *Matcher) SetDecoders(newDecoder func() RecordDecoder) {
+	if m.newDecoder = newDecoder; newDecoder != nil {
+		m.decode = newDecoder()
+	}
 }
 
-// Match tests a stored row, which may be of a topic's partition. An error means that it cannot tell,
-// and quotes nothing of the row.
-func (m *Matcher) Match(row *segment.Row, partition bool) (bool, error) {
-	if m.texts.set != nil || len(m.keys) > 0 {
+// Test tests a stored row, which may be of a topic's partition.
+func (m *Matcher) Test(row *segment.Row, partition bool) Result {
+	m.findings.reset()
+	for _, c := range m.conditions {
+		c.reset()
+	}
+	value := content{data: row.Payload, decode: m.decode}
+	if m.texts != nil || len(m.criteria.Keys) > 0 {
 		if isRecord := partition && m.record.Decode(row); !isRecord {
 			m.record = topic.Native(*row)
 		}
-		if _, hasKey := m.keys[string(m.record.Key)]; hasKey || m.RecordContains(&m.record) {
-			return true, nil
-		}
+		m.searchKey(m.record.Key)
 	}
-	return m.fields.match(row.Payload, partition)
+	if m.texts != nil {
+		m.contains.searchRecord(&m.record, &value, m.decode)
+	}
+	if len(m.paths) > 0 {
+		m.fields.search(&value)
+	}
+	result := m.combine()
+	if result.Verdict == Matched && m.criteria.Combine == All && m.mayMixRecords(row.Payload) {
+		result = Result{Verdict: Uncertain, Reason: reasonOTLPBatch}
+	}
+	if result.Verdict != NoMatch {
+		result.Hits = m.findings.hitsOf(result.Verdict)
+	}
+	return result
 }
 
-// UnseenPaths returns the paths of Criteria.Where that m and its clones have found in no row.
-// They do not look at the fields of a row that matches by text or key.
-func (m *Matcher) UnseenPaths() (paths []string) {
-	for _, s := range m.fields.searches {
-		if !s.test.seen.Load() {
-			paths = append(paths, s.path)
+// Match is Test for a caller that needs no hits. An error means that the row is uncertain.
+func (m *Matcher) Match(row *segment.Row, partition bool) (bool, error) {
+	result := m.Test(row, partition)
+	if result.Verdict == Uncertain {
+		return false, errors.New(result.Reason)
+	}
+	return result.Verdict == Matched, nil
+}
+
+func (m *Matcher) searchKey(key []byte) {
+	if len(key) == 0 || len(m.criteria.Keys) == 0 {
+		return
+	}
+	for _, entry := range m.keys.candidates(key) {
+		if i := entry.index(); bytes.Equal(m.criteria.Keys[i], key) {
+			m.key.note(int32(len(m.criteria.Contains)+i), wholeValue)
 		}
 	}
-	slices.Sort(paths)
+}
+
+func (m *Matcher) combine() (result Result) {
+	for i, c := range m.conditions {
+		verdict, reason := c.verdict()
+		decides := verdict > result.Verdict
+		if m.criteria.Combine == All {
+			decides = verdict < result.Verdict
+		}
+		if i == 0 || decides {
+			result = Result{Verdict: verdict, Reason: reason}
+		}
+	}
+	return result
+}
+
+// mayMixRecords reports whether different records of one row can have met the conditions.
+func (m *Matcher) mayMixRecords(payload []byte) bool {
+	return len(m.conditions) > 1 && hasSeveralOTLPRecords(payload)
+}
+
+// ValueRef is the place of a value in Criteria.
+type ValueRef struct {
+	List  string // "contains", "keys" or "where"
+	Path  string // for "where"
+	Index int    // from 0
+}
+
+// Values counts the values. They are numbered from 0: Contains, then Keys, then Where by sorted path.
+func (m *Matcher) Values() int { return m.values }
+
+// ValueAt takes the number of a value, such as Hit.Value.
+func (m *Matcher) ValueAt(value int) ValueRef {
+	for _, p := range slices.Backward(m.paths) {
+		if value >= p.first {
+			return ValueRef{List: "where", Path: p.path, Index: value - p.first}
+		}
+	}
+	if texts := len(m.criteria.Contains); value >= texts {
+		return ValueRef{List: "keys", Index: value - texts}
+	}
+	return ValueRef{List: "contains", Index: value}
+}
+
+// UnseenPaths returns the paths of Criteria.Where that m and its clones have found in no row, not even one step away.
+func (m *Matcher) UnseenPaths() (paths []string) {
+	for _, p := range m.paths {
+		if !p.seen.Load() {
+			paths = append(paths, p.path)
+		}
+	}
 	return paths
 }
-
-// RecordContains reports whether any part of a record has one of Criteria.Contains. A header is
-// searched as "key: value".
-func (m *Matcher) RecordContains(r *topic.Record) bool {
-	if m.texts.set == nil {
-		return false
-	}
-	for _, h := range r.Headers {
-		m.header = append(append(append(m.header[:0], h.Key...), ": "...), h.Value...)
-		if m.Contains(m.header) {
-			return true
-		}
-	}
-	return m.payloadContains(r.Value) || m.Contains(r.Key) || m.Contains(r.Txn)
-}
-
-func (m *Matcher) payloadContains(payload []byte) bool {
-	return m.Contains(payload) || m.otlp.match(payload)
-}
-
-// Contains reports whether data has one of Criteria.Contains, as it is or with JSON's escapes.
-func (m *Matcher) Contains(data []byte) bool { return m.texts.match(data) }

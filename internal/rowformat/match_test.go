@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math/big"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/text/cases"
+	"golang.org/x/text/unicode/norm"
 
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/segment"
@@ -28,43 +30,123 @@ func mustMatcher(t *testing.T, c Criteria) *Matcher {
 	return m.Clone()
 }
 
-func TestMatchFields(t *testing.T) {
-	m := mustMatcher(t, Criteria{Where: map[string][]string{"c.id": {"42", "9007199254740993", "José", "007"}, "vip": {"true"}}})
-	deep := strings.Repeat("[", 2*maxNesting) + strings.Repeat("]", 2*maxNesting)
-	matches := []string{
-		`{"c":{"id":42}}`, `{"c":{"id":"42"}}`, ` {"c":{"id":42.0}} `, `{"c":{"id":4.2e1}}`, `{"c.id":42}`, `{"c":{"id":"Jos\u00e9"}}`,
-		`{"c":{"id":42,"id":1}}`, `{"c":{"id":42},"c.id":1}`, `{"\u0063":{"id":"007"}}`, `{"c":{"id":9007199254740993}}`, `{"vip":true,"c":[1]}`,
-		`{"x":` + deep + `,"c":{"id":42}}`, "\x00\x00\x00\x00\x07" + `{"c":{"id":42}}`,
-	}
-	others := []string{
-		``, ` `, `42`, `"42"`, `null`, `[]`, `{}`, `{"id":42}`, `{"c":42}`, `{"c":{"id":420}}`, `{"c":{"id":-42}}`, `{"c":{"id":"42.0"}}`, `{"c":{"id":7}}`,
-		`{"c":{"id":9007199254740992}}`, `{"c":{"id":null}}`, `{"c":{"id":{"id":42}}}`, `{"c":[ ]}`, `{"vip":false}`, `{"cc":[1]}`, `{"c":{"id":"josé"}}`,
-	}
-	unchecked := map[string]error{
-		`{"c":{"id":42}`: errNotJSON, `id=42`: errNotJSON, `{"c":{"id":[42]}}`: errArray, `{"c":[{"id":42}]}`: errArray, `[{"c":{"id":42}}]`: errArray,
-	}
-	check := func(payload string, want bool, wantErr error) {
-		t.Helper()
-		if got, err := m.Match(&segment.Row{Payload: []byte(payload)}, true); got != want || !errors.Is(err, wantErr) {
-			t.Errorf("%q: got %v, %v; want %v, %v", payload, got, err, want, wantErr)
+// verdicts has the payloads for each verdict.
+type verdicts struct{ matched, uncertain, others []string }
+
+func (v verdicts) check(t *testing.T, c Criteria) {
+	t.Helper()
+	m := mustMatcher(t, c)
+	for want, payloads := range [][]string{NoMatch: v.others, Uncertain: v.uncertain, Matched: v.matched} {
+		for _, payload := range payloads {
+			got := m.Test(&segment.Row{Payload: []byte(payload)}, true)
+			if got.Verdict != Verdict(want) || (got.Reason != "") != (got.Verdict == Uncertain) {
+				t.Errorf("%q in %q: got %+v, want verdict %d", c.Contains, payload, got, want)
+			}
 		}
 	}
-	for _, payload := range matches {
-		check(payload, true, nil)
+}
+
+func TestMatchFields(t *testing.T) {
+	deep := strings.Repeat("[", 2*maxNesting) + strings.Repeat("]", 2*maxNesting)
+	verdicts{
+		matched: []string{
+			`{"c":{"id":42}}`, `{"c":{"id":"42"}}`, ` {"c":{"id":42.0}} `, `{"c":{"id":4.2e1}}`, `{"c.id":42}`, `{"c":{"id":"Jos\u00e9"}}`,
+			`{"c":{"id":42,"id":1}}`, `{"c":{"id":42},"c.id":1}`, `{"\u0063":{"id":"007"}}`, `{"c":{"id":9007199254740993}}`, `{"vip":true,"c":[1]}`,
+			`{"x":` + deep + `,"c":{"id":42}}`, "\x00\x00\x00\x00\x07" + `{"c":{"id":42}}`, "\ufeff" + `{"c":{"id":42}}`,
+			`{"c":{"id":"Jose\u0301"}}`, `{"c":{"id":"Jos%C3%A9"}}`, `{"c":{"id":"Jos\\xc3\\xa9"}}`,
+		},
+		uncertain: []string{
+			`{"c":{"id":42}`, `id=42`, "\x1f\x8b\x08", "\x00\x00\x00\x00\x01\x54", `{"c":` + deep + `}`,
+			`{"c":{"id":"josé"}}`, `{"c":{"id":"42.0"}}`, `{"c":{"id":" 42"}}`, `{"vip":"True"}`,
+			`{"c":{"id":[7,42]}}`, `{"c":[{"id":7},{"id":42}]}`, `[{"c":{"id":42}}]`,
+			`{"c":{"id":{"long":42}}}`, `{"c":{"shop.Customer":{"id":{"string":"JOSÉ"}}}}`, `{"shop.Order":{"c":{"id":42}}}`,
+			`{"c":"{\"id\":42}"}`, `{"c":{"id":"\"42\""}}`, `"{\"c\":{\"id\":42}}"`, `{"n":1,"log":"{\"c\":{\"id\":42}}\n"}`,
+		},
+		others: []string{
+			``, ` `, `42`, `"42"`, `null`, `[]`, `{}`, `{"id":42}`, `{"c":42}`, `{"c":{"id":420}}`, `{"c":{"id":-42}}`, `{"c":{"id":7}}`, `{"c":{"id":"Jose"}}`,
+			`{"c":{"id":9007199254740992}}`, `{"c":{"id":null}}`, `{"c":[ ]}`, `{"vip":false}`, `{"cc":[1]}`, `{"c":{"id":7,"age":42}}`,
+			`{"c":{"id":[7]}}`, `{"c":{"id":{"long":7}}}`, `{"c":"{\"id\":7,\"age\":42}"}`, `{"order":{"c":{"id":42}}}`, `{"c":{"id":7,"shop":{"id":42}}}`,
+		},
+	}.check(t, Criteria{Where: map[string][]string{"c.id": {"42", "9007199254740993", "José", "007"}, "vip": {"true"}}, Combine: Any})
+}
+
+func TestMatchCombinesConditions(t *testing.T) {
+	c := Criteria{Where: map[string][]string{"tenant": {"a"}, "user": {"42", "43"}}}
+	if _, err := NewMatcher(c); !errors.Is(err, ErrCombine) {
+		t.Errorf("two paths without a choice: %v", err)
 	}
-	for _, payload := range others {
-		check(payload, false, nil)
+	both, tenant, user := `{"tenant":"a","user":43,"to":"ann"}`, `{"tenant":"a","user":44}`, `{"tenant":"b","user":42}`
+	near, nearUser := `{"tenant":"A","user":42,"to":"ann"}`, `{"tenant":"b","user":[42]}`
+	c.Combine = Any
+	verdicts{matched: []string{both, tenant, user, near}, uncertain: []string{nearUser}, others: []string{`{"user":44}`}}.check(t, c)
+	c.Combine = All
+	verdicts{matched: []string{both}, uncertain: []string{near, "text"}, others: []string{tenant, user, nearUser}}.check(t, c)
+	c.Contains = []string{"ann"}
+	verdicts{matched: []string{both}, uncertain: []string{near, "ann"}, others: []string{`{"tenant":"a","user":42}`, "text"}}.check(t, c)
+}
+
+func TestMatchReportsEachValue(t *testing.T) {
+	m := mustMatcher(t, Criteria{
+		Contains: []string{"phone", "ann", "ann lee", "ANN", "absent", "bob"}, Keys: [][]byte{[]byte("j"), []byte("k")},
+		Where: map[string][]string{"n": {"1", "2", "2.0"}, "a": {"X"}}, Combine: Any,
+	})
+	row := (&topic.Record{Key: []byte("k"), Value: []byte(`{"phone":"Ann Lee, Bobby","n":2,"a":"x"}`)}).Row()
+	m.Test(&segment.Row{Payload: []byte("absent")}, false)
+	got := map[ValueRef]HitKind{}
+	for _, hit := range m.Test(&row, true).Hits {
+		got[m.ValueAt(hit.Value)] = hit.Kind
 	}
-	for payload, err := range unchecked {
-		check(payload, false, err)
+	want := map[ValueRef]HitKind{
+		{"contains", "", 0}: InName, {"contains", "", 1}: Exact, {"contains", "", 2}: Exact, {"contains", "", 3}: Exact, {"contains", "", 5}: Near,
+		{"keys", "", 1}: Exact, {"where", "a", 0}: Near, {"where", "n", 1}: Exact, {"where", "n", 2}: Exact,
+	}
+	if !maps.Equal(got, want) || m.Values() != 12 {
+		t.Errorf("got %v of %d values", got, m.Values())
+	}
+}
+
+func TestMatchDecodesWithRegistry(t *testing.T) {
+	const frame = "\x00\x00\x00\x00\x01"
+	texts := map[string]string{frame + "a": `{"id":4711}`, frame + "b": `{"id":47}`, frame + "4711": `{"raw":"NDcxMQ=="}`}
+	for _, c := range []Criteria{{Contains: []string{"4711"}}, {Where: map[string][]string{"id": {"4711"}}}} {
+		verdicts{uncertain: []string{frame + "a", frame + "b"}}.check(t, c)
+		m := mustMatcher(t, c)
+		m.SetDecoders(func() RecordDecoder {
+			return func(data []byte, _ bool) *Decoded {
+				if text, ok := texts[string(data)]; ok {
+					return &Decoded{Text: text}
+				}
+				return &Decoded{Error: "unknown schema"}
+			}
+		})
+		for _, r := range []struct {
+			key, value      string
+			contains, where Verdict
+		}{
+			{"", frame + "a", Matched, Matched},
+			{"", frame + "b", NoMatch, NoMatch},
+			{"", frame + "c", Uncertain, Uncertain},
+			{"", frame + "4711", Uncertain, NoMatch},
+			{frame + "a", "{}", Matched, NoMatch},
+			{frame + "c", "{}", Uncertain, NoMatch},
+		} {
+			want := r.contains
+			if c.Where != nil {
+				want = r.where
+			}
+			row := (&topic.Record{Key: []byte(r.key), Value: []byte(r.value)}).Row()
+			if got := m.Clone().Test(&row, true); got.Verdict != want {
+				t.Errorf("%+v: got %+v", r, got)
+			}
+		}
 	}
 }
 
 func TestMatchQuotedValuesAndUnseenPaths(t *testing.T) {
-	m := mustMatcher(t, Criteria{Where: map[string][]string{"id": {`"1"`, `"Jos\u00e9"`, `""`, `"a"b"`}, "ID": {"1"}, "id.x": {"1"}}})
+	m := mustMatcher(t, Criteria{Where: map[string][]string{"id": {`"1"`, `"Jos\u00e9"`, `""`, `"a"b"`}, "ID": {"1"}, "id.x": {"1"}}, Combine: Any})
 	for field, want := range map[string]bool{`1`: true, `"1"`: true, `"\"1\""`: true, `"José"`: true, `""`: false, `"a"`: false, `2`: false} {
-		if got, err := m.Clone().Match(&segment.Row{Payload: []byte(`{"id":` + field + `}`)}, false); got != want || err != nil {
-			t.Errorf("%s: got %v, %v", field, got, err)
+		if got := m.Clone().Test(&segment.Row{Payload: []byte(`{"id":` + field + `}`)}, false); (got.Verdict == Matched) != want {
+			t.Errorf("%s: got %+v", field, got)
 		}
 	}
 	if got := m.UnseenPaths(); !slices.Equal(got, []string{"ID", "id.x"}) {
@@ -73,32 +155,43 @@ func TestMatchQuotedValuesAndUnseenPaths(t *testing.T) {
 }
 
 func TestMatchRecords(t *testing.T) {
-	m := mustMatcher(t, Criteria{Contains: []string{"josé@x.org", "user: 7", "😀"}, Keys: [][]byte{{0, 42}}})
+	const uuid = "00112233-4455-6677-8899-aabbccddeeff"
+	m := mustMatcher(t, Criteria{Contains: []string{"josé@x.org", "user: 7", "😀", "4711", uuid}, Keys: [][]byte{{0, 42}}})
+	header := func(key, value string) topic.Record {
+		return topic.Record{Headers: []topic.Header{{Key: key, Value: []byte(value)}}}
+	}
 	for name, c := range map[string]struct {
 		record topic.Record
-		want   bool
+		want   Verdict
 	}{
-		"value":         {topic.Record{Value: []byte("to JOSÉ@X.ORG")}, true},
-		"escaped":       {topic.Record{Value: []byte(`{"to":"Jos\u00e9@x.org"}`)}, true},
-		"escaped twice": {topic.Record{Value: []byte(`"{\"to\":\"Jos\\u00c9@x.org\"}"`)}, true},
-		"surrogates":    {topic.Record{Value: []byte(`\ud83d\ude00`)}, true},
-		"two windows":   {topic.Record{Value: []byte(strings.Repeat("x", foldWindow-4) + "JOSÉ@x.org")}, true},
-		"text in key":   {topic.Record{Key: []byte("josé@x.org/1")}, true},
-		"header":        {topic.Record{Headers: []topic.Header{{Key: "User", Value: []byte("7")}}}, true},
-		"key":           {topic.Record{Key: []byte{0, 42}}, true},
-		"longer key":    {topic.Record{Key: []byte{0, 42, 0}, Value: []byte{0, 42}}, false},
-		"neither":       {topic.Record{Value: []byte(`jose@x.org \q \u12`)}, false},
+		"value":           {topic.Record{Value: []byte("to JOSÉ@X.ORG")}, Matched},
+		"surrogates":      {topic.Record{Value: []byte(`\ud83d\ude00`)}, Matched},
+		"two windows":     {topic.Record{Value: []byte(strings.Repeat(" ", foldWindow-4) + "JOSÉ@x.org")}, Matched},
+		"text in key":     {topic.Record{Key: []byte("josé@x.org/1")}, Matched},
+		"part of key":     {topic.Record{Key: []byte("47110")}, Uncertain},
+		"whole header":    {header("User", "7"), Matched},
+		"longer header":   {header("User", "77"), Uncertain},
+		"header's value":  {header("from", "josé@x.org"), Matched},
+		"header's name":   {header("josé@x.org", "1"), Uncertain},
+		"binary header":   {header("h", "\x1f\x8b\x08\x00\x00"), Uncertain},
+		"integer header":  {header("h", "\x00\x00\x00\x01"), NoMatch},
+		"key":             {topic.Record{Key: []byte{0, 42}}, Matched},
+		"another integer": {topic.Record{Key: []byte{0, 0, 0, 0, 0, 0, 0x12, 0x68}}, NoMatch},
+		"integer key":     {topic.Record{Key: []byte{0, 0, 0, 0, 0, 0, 0x12, 0x67}}, Uncertain},
+		"UUID key":        {topic.Record{Key: []byte("\x00\x11\x22\x33\x44\x55\x66\x77\x88\x99\xaa\xbb\xcc\xdd\xee\xff")}, Uncertain},
+		"longer key":      {topic.Record{Key: []byte{0, 42, 0, 0}}, NoMatch},
+		"neither":         {topic.Record{Value: []byte(`jose@x.org \q \u12 %4`)}, NoMatch},
 	} {
 		row := c.record.Row()
-		if got, err := m.Match(&row, true); got != c.want || err != nil {
-			t.Errorf("%s: got %v, %v", name, got, err)
+		if got := m.Test(&row, true); got.Verdict != c.want {
+			t.Errorf("%s: got %+v", name, got)
 		}
 	}
 	keyed := (&topic.Record{Key: []byte{0, 42}}).Row()
-	if got, _ := m.Match(&keyed, false); got {
+	if m.Test(&keyed, false).Verdict == Matched {
 		t.Error("a row of a plain stream matched by key")
 	}
-	if got, _ := m.Match(&segment.Row{Txn: []byte("josé@x.org")}, false); !got {
+	if m.Test(&segment.Row{Txn: []byte("josé@x.org")}, false).Verdict != Matched {
 		t.Error("the transaction ID was not searched")
 	}
 }
@@ -106,7 +199,7 @@ func TestMatchRecords(t *testing.T) {
 func TestMatchDoesNotAllocate(t *testing.T) {
 	m := mustMatcher(t, Criteria{Where: map[string][]string{"c.id": {"42"}}, Contains: strings.Fields("v1 v2 v3 v4 v5 v6"), Keys: [][]byte{{1}}})
 	row := (&topic.Record{Key: []byte("k"), Value: []byte(`{"c":{"id":43.5},"note":"É\n"}`)}).Row()
-	if n := testing.AllocsPerRun(10, func() { _, _ = m.Match(&row, true) }); n != 0 {
+	if n := testing.AllocsPerRun(10, func() { m.Test(&row, true) }); n != 0 {
 		t.Errorf("%v allocations per row", n)
 	}
 }
@@ -145,9 +238,10 @@ func TestMatchFoldsCase(t *testing.T) {
 		for pad := range 24 {
 			for i, text := range pair {
 				data := strings.Repeat(".", pad) + pair[1-i] + strings.Repeat(".", 23-pad)
-				if !mustMatcher(t, Criteria{Contains: []string{text}}).Contains([]byte(data)) {
+				if !newRowSearch(text).match([]byte(data)) {
 					t.Errorf("%q was not found in %q", text, data)
 				}
+				verdicts{matched: []string{data}}.check(t, Criteria{Contains: []string{text}})
 			}
 		}
 	}
@@ -163,15 +257,11 @@ func FuzzMatchTexts(f *testing.F) {
 	f.Add("größe:12", "a long row with GRÖßE:12 in the middle")
 	f.Add("k", "\u212a \\u00")
 	f.Fuzz(func(t *testing.T, list, data string) {
-		texts := strings.Fields(list)
-		m, err := NewMatcher(Criteria{Contains: texts})
-		if err != nil {
-			return
-		}
-		got := m.Contains([]byte(data))
-		want := slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(fold(data), fold(text)) })
-		if utf8.ValidString(data) && got != want && (want || !strings.Contains(data, `\`)) {
-			t.Fatalf("got %v, want %v", got, want)
+		for text := range strings.FieldsSeq(list) {
+			got, want := newRowSearch(text).match([]byte(data)), strings.Contains(fold(data), fold(text))
+			if utf8.ValidString(text) && utf8.ValidString(data) && got != want && (want || !strings.Contains(data, `\`)) {
+				t.Fatalf("got %v, want %v", got, want)
+			}
 		}
 	})
 }
@@ -183,13 +273,14 @@ func FuzzMatchField(f *testing.F) {
 	f.Add("0.05", `5E-2`)
 	f.Add("1e25", `10000000000000000000000000`)
 	f.Add("x", `"\u0078"`)
+	f.Add("7", `[{"long":"{\"a\":{\"b\":[7]}}"}]`)
 	f.Fuzz(func(t *testing.T, value, field string) {
 		m, err := NewMatcher(Criteria{Where: map[string][]string{"a.b": {value}}})
 		if err != nil {
 			return
 		}
-		_, _ = m.Match(&segment.Row{Payload: []byte(field)}, true) // it must not panic
-		got, _ := m.Match(&segment.Row{Payload: []byte(`{"a":{"b":` + field + `}}`)}, false)
+		m.Test(&segment.Row{Payload: []byte(field)}, true) // it must not panic
+		got := m.Test(&segment.Row{Payload: []byte(`{"a":{"b":` + field + `}}`)}, false).Verdict == Matched
 		decoder := json.NewDecoder(strings.NewReader(field))
 		decoder.UseNumber()
 		var parsed any
@@ -202,7 +293,10 @@ func FuzzMatchField(f *testing.F) {
 		want := false
 		switch v := parsed.(type) {
 		case string:
-			want = v == value
+			if strings.ContainsAny(v+value, `%\`) {
+				return
+			}
+			want = norm.NFC.String(v) == norm.NFC.String(value)
 		case bool:
 			want = fmt.Sprint(v) == value
 		case json.Number:

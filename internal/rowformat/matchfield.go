@@ -5,158 +5,177 @@ import (
 	"errors"
 	"slices"
 	"strconv"
-	"sync/atomic"
+	"strings"
 )
 
-var (
-	errNotJSON = errors.New("the payload is not valid JSON")
-	errArray   = errors.New("the field is an array or inside one")
-)
+var errNotJSON = errors.New(reasonNotJSON)
 
-// spelling is what a value of Criteria.Where can match.
-type spelling uint8
-
-const (
-	asString spelling = 1 << iota
-	asLiteral
-)
+// maxSteps bounds the arrays, unions and strings of JSON between a row and a field, because each is scanned again.
+const maxSteps = 16
 
 // fieldMatcher is the part of a Matcher for Criteria.Where.
 type fieldMatcher struct {
 	searches []fieldSearch
-	object   []byte // an OTLP record as JSON
+	object   []byte // a part of an OTLP record as JSON
 }
 
 // fieldTest receives every value that a path can mean, including those of duplicate keys.
 type fieldTest struct {
-	wanted map[string]spelling // shared between clones
-	seen   *atomic.Bool        // likewise; some row had the field
+	condition
+	*pathValues
+	// steps is how far the current value is from the place that the path names.
+	steps int
+	// offered waits until the object has proved to be valid.
+	offered []offeredMember
 
-	matched, sawArray bool
-	number            []byte
+	fieldKey, valueKey []byte
 }
 
-func newFieldMatcher(where map[string][]string) (m fieldMatcher) {
-	var number []byte
-	for path, values := range where {
-		wanted := make(map[string]spelling, len(values))
-		for _, value := range withUnquoted(values) {
-			wanted[value] |= asString
-			literal := value
-			if text := []byte(value); numberEnd(text, 0) == len(text) {
-				if number = appendDecimal(number[:0], text); string(number) != value {
-					literal = string(number)
-				}
-			} else if value != "true" && value != "false" {
-				continue
-			}
-			wanted[literal] |= asLiteral
-		}
-		m.searches = append(m.searches, fieldSearch{path: path, test: &fieldTest{wanted: wanted, seen: new(atomic.Bool)}})
-	}
-	return m
-}
+type offeredMember struct{ name, value []byte }
 
-// withUnquoted adds the text of each value that is a JSON string, as jq or a CSV export writes it.
-// It never adds the empty text, which is refused as a value.
-func withUnquoted(values []string) []string {
-	all := slices.Clip(values)
-	for _, value := range values {
-		if len(value) <= len(`""`) || value[0] != '"' || value[len(value)-1] != '"' {
-			continue
-		}
-		if quoted := []byte(value); validJSON(quoted) {
-			all = append(all, string(unquote(quoted)))
-		}
+func (m *fieldMatcher) search(c *content) {
+	if m.searchJSON(trimBOM(c.data)) {
+		return
 	}
-	return all
-}
-
-func (m *fieldMatcher) clone() (c fieldMatcher) {
-	for _, s := range m.searches {
-		c.searches = append(c.searches, fieldSearch{path: s.path, test: &fieldTest{wanted: s.test.wanted, seen: s.test.seen}})
+	kind := kindOf(c.data)
+	if looksLikeOTLP(c.data, kind) && m.searchOTLP(c.data) {
+		return
 	}
-	return c
-}
-
-func (m *fieldMatcher) match(payload []byte, partition bool) (bool, error) {
-	if len(m.searches) == 0 {
-		return false, nil
-	}
-	m.reset()
-	if partition {
-		payload = withoutSchemaID(payload)
-	}
-	if !scanObject(payload, m.searches) {
-		m.reset() // the scan may have offered the start of a broken object
-		return m.matchOTLP(payload)
-	}
-	return m.result()
-}
-
-func (m *fieldMatcher) reset() {
-	for i := range m.searches {
-		test := m.searches[i].test
-		test.matched, test.sawArray = false, false
-	}
-}
-
-// result sums up the objects that were scanned since the last reset.
-func (m *fieldMatcher) result() (bool, error) {
-	var doubt error
-	for i := range m.searches {
-		test := m.searches[i].test
-		if test.matched {
-			return true, nil
-		}
-		if test.sawArray {
-			doubt = errArray
-		}
-	}
-	return false, doubt
-}
-
-// withoutSchemaID removes what a schema registry's serializer puts before a JSON object.
-func withoutSchemaID(value []byte) []byte {
-	const framingBytes = 5
-	if len(value) > framingBytes && value[0] == 0 && value[framingBytes] == '{' {
-		return value[framingBytes:]
-	}
-	return value
-}
-
-// checkFieldless returns nil if a payload that is no JSON object certainly has no field.
-func checkFieldless(payload []byte) error {
-	payload = payload[spaceEnd(payload, 0):]
+	text, failure := c.unframed()
 	switch {
-	case len(payload) == 0:
-		return nil
-	case !validJSON(payload):
-		return errNotJSON
-	case hasElements(payload):
-		return errArray
+	case text != nil && m.searchJSON(text):
+	case failure != "":
+		m.doubtAll(failure)
+	case kind == binaryData:
+		m.doubtAll(reasonBinary)
+	default:
+		m.doubtAll(reasonNotJSON)
 	}
-	return nil
 }
 
-func hasElements(value []byte) bool { return value[0] == '[' && value[spaceEnd(value, 1)] != ']' }
+func (m *fieldMatcher) doubtAll(reason string) {
+	for i := range m.searches {
+		m.searches[i].test.doubt = reason
+	}
+}
 
-// offer takes a member of an object in which path is sought.
-func (t *fieldTest) offer(path string, name, value []byte) {
+// searchJSON reports whether text is JSON or empty.
+func (m *fieldMatcher) searchJSON(text []byte) bool {
+	for i := range m.searches {
+		t := m.searches[i].test
+		t.offered = t.offered[:0]
+	}
+	isObject := scanObject(text, m.searches)
+	text = text[spaceEnd(text, 0):]
+	if !isObject && !validJSON(text) {
+		return len(text) == 0
+	}
+	isWrapped := !isObject || startsWithTypeName(text)
+	hasEscapes := bytes.IndexByte(text, '\\') >= 0
+	for i := range m.searches {
+		t := m.searches[i].test
+		for _, member := range t.offered {
+			t.searchMember(t.path, member.name, member.value)
+		}
+		if isWrapped {
+			t.searchInside(t.path, text)
+		}
+		if hasEscapes {
+			t.searchStrings(text)
+		}
+	}
+	return true
+}
+
+// startsWithTypeName reports whether an object may be a union of named types, as {"com.shop.Order":{}} is.
+func startsWithTypeName(object []byte) bool {
+	start := spaceEnd(object, 1)
+	if object[start] != '"' {
+		return false
+	}
+	end := stringEnd(object, start)
+	if object[afterPunctuation(object, end, ':')] != '{' {
+		return false
+	}
+	name := object[start+1 : end-1]
+	return bytes.IndexByte(name, '.') >= 0 || 'A' <= byteAt(name, 0) && name[0] <= 'Z'
+}
+
+// offer takes a member of the row's object.
+func (t *fieldTest) offer(name, value []byte) {
+	if startsPath(name, t.path) {
+		t.offered = append(t.offered, offeredMember{name, value})
+	}
+}
+
+func startsPath(name []byte, path string) bool {
 	n := len(name)
-	onPath := n <= len(path) && string(name) == path[:n] && (n == len(path) || path[n] == '.')
-	switch {
-	case !onPath:
-	case hasElements(value):
+	return n <= len(path) && string(name) == path[:n] && (n == len(path) || path[n] == '.')
+}
+
+func (t *fieldTest) searchMember(path string, name, value []byte) {
+	if startsPath(name, path) {
+		t.searchAt(path[min(len(name)+1, len(path)):], value)
+	}
+}
+
+// searchAt seeks the rest of the path, which may be empty, in a valid JSON value.
+func (t *fieldTest) searchAt(path string, value []byte) {
+	if path == "" {
 		t.noteSeen()
-		t.sawArray = true
-	case n == len(path):
-		t.noteSeen()
-		t.matched = t.matched || t.wants(value)
-	case value[0] == '{':
+		t.compare(value)
+	} else if value[0] == '{' {
 		for name, inner, rest := nextMember(value); inner != nil; name, inner, rest = nextMember(rest) {
-			t.offer(path[n+1:], name, inner)
+			t.searchMember(path, name, inner)
 		}
+	}
+	t.searchInside(path, value)
+}
+
+// searchInside goes one step into an array, a union, or a string of JSON.
+func (t *fieldTest) searchInside(path string, value []byte) {
+	switch value[0] {
+	case '[':
+		for element := range Elements(value) {
+			t.searchStepAway(path, element)
+		}
+	case '{':
+		name, inner, rest := nextMember(value)
+		if inner == nil || startsPath(name, path) {
+			return
+		}
+		if isUnion := rest[spaceEnd(rest, 0)] == '}'; isUnion {
+			t.searchStepAway(path, inner)
+		}
+	case '"':
+		if !isOneOf(rune(value[spaceEnd(value, 1)]), `{[\`) {
+			return
+		}
+		if text := unquote(value[:stringLen(value)]); isJSONDocument(text) {
+			t.searchStepAway(path, bytes.TrimSpace(text))
+		}
+	}
+}
+
+func (t *fieldTest) searchStepAway(path string, value []byte) {
+	if t.steps == maxSteps {
+		t.doubt = reasonTooDeep
+		return
+	}
+	t.steps++
+	t.searchAt(path, value)
+	t.steps--
+}
+
+// searchStrings seeks the whole path in each string of JSON, such as the message in an envelope.
+func (t *fieldTest) searchStrings(text []byte) {
+	if lastName := t.path[strings.LastIndexByte(t.path, '.')+1:]; !bytes.Contains(text, []byte(lastName+`\`)) {
+		return
+	}
+	for at := bytes.IndexByte(text, '"'); at >= 0; at = bytes.IndexByte(text, '"') {
+		quoted := text[at : at+stringLen(text[at:])]
+		t.searchInside(t.path, quoted)
+		text = text[at+len(quoted):]
 	}
 }
 
@@ -165,19 +184,6 @@ func (t *fieldTest) noteSeen() {
 	if !t.seen.Load() {
 		t.seen.Store(true)
 	}
-}
-
-func (t *fieldTest) wants(value []byte) bool {
-	switch value[0] {
-	case '"':
-		return t.wanted[string(unquote(value))]&asString != 0
-	case 't', 'f':
-		return t.wanted[string(value)]&asLiteral != 0
-	case '{', '[', 'n':
-		return false
-	}
-	t.number = appendDecimal(t.number[:0], value)
-	return t.wanted[string(t.number)]&asLiteral != 0
 }
 
 // appendDecimal appends one spelling for all JSON numbers of equal value. A float would confuse IDs above 2^53.

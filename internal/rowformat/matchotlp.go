@@ -1,92 +1,122 @@
 package rowformat
 
 import (
+	"bytes"
 	"encoding/hex"
-	"errors"
 	"slices"
 	"strings"
 
 	"github.com/strandline/strandline/internal/otlp/otlprow"
 )
 
-var (
-	errOTLPPath    = errors.New("the row is an OTLP log record; use a path such as attributes.user.id, resource.host.name or body.user")
-	errBodyNotJSON = errors.New("the body of the OTLP log record is neither a map nor valid JSON")
-)
-
-// renderedMatcher finds texts in what an OTLP row shows but does not store as text. It decodes
-// rows only for the texts that can occur there.
-type renderedMatcher struct {
-	// A text such as 4711 or ace is sought only in values, so that it matches no time and no label such as trace_id.
-	scalars, lines textMatcher
-	rendered       []byte
+// looksLikeOTLP saves parsing most other rows. A short OTLP row can lack the bytes that mark binary data.
+func looksLikeOTLP(data []byte, kind dataKind) bool {
+	return kind == binaryData || byteAt(data, 0) == '\n'
 }
 
-func newRenderedMatcher(texts []string) renderedMatcher {
-	var scalars, lines []string
-	var folded []byte
-	for _, text := range texts {
-		folded = appendFolded(folded[:0], []byte(text))
-		if otlprow.MayBeScalar(string(folded)) {
-			scalars = append(scalars, text)
-		} else if otlprow.MaySpanFields(text) {
-			lines = append(lines, text)
-		}
+func hasSeveralOTLPRecords(payload []byte) bool {
+	records := 0
+	for range otlprow.AllRecords(payload) {
+		records++
 	}
-	return renderedMatcher{scalars: textMatcher{set: newTextSet(scalars)}, lines: textMatcher{set: newTextSet(lines)}}
+	return records > 1
 }
 
-func (m *renderedMatcher) clone() renderedMatcher {
-	return renderedMatcher{scalars: textMatcher{set: m.scalars.set}, lines: textMatcher{set: m.lines.set}}
-}
-
-func (m *renderedMatcher) match(payload []byte) bool {
-	if m.scalars.set == nil && m.lines.set == nil {
-		return false
+// searchOTLP reports whether the payload is OTLP logs. It decodes them only for the values that can occur in them.
+func (m *containsMatcher) searchOTLP(payload []byte) bool {
+	inText := m.mayHave(payload)
+	if !inText && !m.set.hasScalar && !m.set.spansFields {
+		return otlprow.IsLogs(payload)
 	}
-	for record := range otlprow.AllRecords(payload) {
-		if m.scalars.set != nil {
-			if m.rendered = record.AppendScalars(m.rendered[:0]); m.scalars.match(m.rendered) {
-				return true
-			}
-		}
-		if m.lines.set != nil {
-			if m.rendered = record.AppendFullLine(m.rendered[:0]); m.lines.match(m.rendered) {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-// matchOTLP is match for a payload that is no JSON object.
-func (m *fieldMatcher) matchOTLP(payload []byte) (bool, error) {
-	var doubt error
 	isOTLP := false
 	for record := range otlprow.AllRecords(payload) {
-		if !slices.ContainsFunc(m.searches, func(s fieldSearch) bool { return isOTLPPath(s.path) }) {
-			return false, errOTLPPath
-		}
 		isOTLP = true
-		m.object = appendOTLPObject(m.object[:0], &record)
-		if !scanObject(m.object, m.searches) {
-			doubt = errNotJSON
+		if inText {
+			m.searchOTLPTexts(&record)
 		}
-		seeksInBody := slices.ContainsFunc(m.searches, func(s fieldSearch) bool { return strings.HasPrefix(s.path, "body.") })
-		if seeksInBody && errors.Is(checkFieldless(record.Body.Bytes()), errNotJSON) {
-			doubt = errBodyNotJSON
+		if m.set.hasScalar {
+			if m.rendered = record.AppendScalars(m.rendered[:0]); m.mayHave(m.rendered) {
+				m.searchText(m.rendered, inValue)
+			}
+		}
+		if m.set.spansFields {
+			if m.rendered = record.AppendFullLine(m.rendered[:0]); m.mayHave(m.rendered) {
+				m.searchText(m.rendered, acrossFields)
+			}
 		}
 	}
-	if !isOTLP {
-		return false, checkFieldless(payload)
-	}
-	if matched, err := m.result(); matched || err != nil {
-		return matched, err
-	}
-	return false, doubt
+	return isOTLP
 }
 
-// isOTLPPath reports whether a path can be in the result of appendOTLPObject.
+func (m *containsMatcher) searchOTLPTexts(r *otlprow.Record) {
+	for name, text := range r.Texts {
+		m.searchText(name, inFieldName)
+		if kindOf(text) == binaryData {
+			m.searchText(text, inBinary)
+		} else {
+			m.searchValue(text, placeOfValue(name), 0)
+		}
+	}
+	if r.Resource.HasEntities {
+		m.rendered = r.Resource.AppendEntitiesJSON(m.rendered[:0])
+		m.searchText(m.rendered, inRemainder)
+	}
+}
+
+// searchOTLP reports whether the payload is OTLP logs. Their parts are named like the columns of an export.
+func (m *fieldMatcher) searchOTLP(payload []byte) bool {
+	isOTLP := false
+	for r := range otlprow.AllRecords(payload) {
+		isOTLP = true
+		m.searchColumn("attributes", r.Attributes.AppendJSON(m.object[:0]))
+		m.searchColumn("resource", r.Resource.Attributes.AppendJSON(m.object[:0]))
+		m.searchColumn("scope_attributes", r.Scope.Attributes.AppendJSON(m.object[:0]))
+		m.searchColumn("trace_id", append(hex.AppendEncode(append(m.object[:0], '"'), r.TraceID), '"'))
+		m.searchColumn("span_id", append(hex.AppendEncode(append(m.object[:0], '"'), r.SpanID), '"'))
+		m.searchBody(r.Body)
+	}
+	if isOTLP && !slices.ContainsFunc(m.searches, func(s fieldSearch) bool { return isOTLPPath(s.path) }) {
+		m.doubtAll(reasonOTLPPath)
+	}
+	return isOTLP
+}
+
+// searchBody searches a body that is JSON text twice, as a string and as its value.
+func (m *fieldMatcher) searchBody(body otlprow.Value) {
+	m.searchColumn("body", body.AppendJSON(m.object[:0]))
+	text := body.Bytes()
+	if text = text[spaceEnd(text, 0):]; len(text) == 0 {
+		return
+	}
+	if validJSON(text) {
+		m.searchColumn("body", append(m.object[:0], bytes.TrimSpace(text)...))
+		return
+	}
+	for _, s := range m.searches {
+		if strings.HasPrefix(s.path, "body.") {
+			s.test.doubt = reasonOTLPBody
+		}
+	}
+}
+
+// searchColumn takes JSON that was appended to m.object. The same key in another column is one step away.
+func (m *fieldMatcher) searchColumn(column string, value []byte) {
+	m.object = value
+	for _, s := range m.searches {
+		wanted, key, _ := strings.Cut(s.path, ".")
+		if !isOTLPPath(s.path) {
+			wanted, key = "", s.path
+		}
+		switch {
+		case wanted == column:
+			s.test.searchAt(key, value)
+		case key != "" && value[0] == '{':
+			s.test.searchStepAway(key, value)
+		}
+	}
+}
+
+// isOTLPPath reports whether a path starts with one of the columns.
 func isOTLPPath(path string) bool {
 	switch column, _, nested := strings.Cut(path, "."); column {
 	case "attributes", "resource", "scope_attributes":
@@ -96,19 +126,4 @@ func isOTLPPath(path string) bool {
 	default:
 		return column == "body"
 	}
-}
-
-// appendOTLPObject names a record's parts like the columns of an export. A body that is JSON text
-// appears twice, as a string and as its value.
-func appendOTLPObject(dst []byte, r *otlprow.Record) []byte {
-	dst = r.Attributes.AppendJSON(append(dst, `{"attributes":`...))
-	dst = r.Resource.Attributes.AppendJSON(append(dst, `,"resource":`...))
-	dst = r.Scope.Attributes.AppendJSON(append(dst, `,"scope_attributes":`...))
-	dst = r.Body.AppendJSON(append(dst, `,"body":`...))
-	if text := r.Body.Bytes(); len(text) > 0 && validJSON(text) {
-		dst = append(append(dst, `,"body":`...), text...)
-	}
-	dst = hex.AppendEncode(append(dst, `,"trace_id":"`...), r.TraceID)
-	dst = hex.AppendEncode(append(dst, `","span_id":"`...), r.SpanID)
-	return append(dst, `"}`...)
 }

@@ -1,7 +1,6 @@
 package rowformat
 
 import (
-	"errors"
 	"strings"
 	"testing"
 
@@ -39,10 +38,6 @@ func TestContainsFindsWhatOTLPRowsShow(t *testing.T) {
 		"8675309": true, `"order":8675309`: true, "5B8EFFF7": true, "span_id=eee19b7e": true, "90210": true, "pid=90210": true, "-6006": true,
 		"4712": false, "user.id=5": false, "false": false, "2027": false, "777": false, "ace": false, "trace": false, "47110": false,
 	} {
-		erased, err := mustMatcher(t, Criteria{Contains: []string{text, "other=1", "999999"}}).Match(row, false)
-		if erased != want || err != nil {
-			t.Errorf("erase %q: got %v, %v", text, erased, err)
-		}
 		filter, err := NewFilter(text, "")
 		if err != nil {
 			t.Fatal(err)
@@ -51,9 +46,28 @@ func TestContainsFindsWhatOTLPRowsShow(t *testing.T) {
 			t.Errorf("filter %q: got %v", text, got)
 		}
 	}
-	m := mustMatcher(t, Criteria{Contains: []string{"timeout"}})
-	if got, _ := m.Match(row, false); got || m.otlp.rendered != nil {
-		t.Error("a word matched, or made the matcher decode the row")
+	if s := newRowSearch("timeout"); s.rowContains(row, false) || s.rendered != nil {
+		t.Error("a word matched, or made the filter decode the row")
+	}
+}
+
+func TestWholeValuesInOTLPRows(t *testing.T) {
+	row := string(otlpRow(t, `{"kvlistValue":{"values":[{"key":"to","value":{"arrayValue":{"values":[{"stringValue":"joann%40example.com"}]}}}]}}`).Payload)
+	for want, texts := range [][]string{
+		Matched: {
+			"4711", "USER.ID=4711", "0.625", "True", "31337", "[31337,2]", `name="ann lee"`, "ann lee", "joann@example.com",
+			"5B8EFFF798038103d269b633813fc60c", "span_id=eee19b7ec3c1b174", "90210", "process.pid=90210", "-6006",
+		},
+		Uncertain: {"471", "user.id=47", "625", "6006", "5B8EFFF7", "ann@example.com", "ratio", "user"},
+		NoMatch:   {"4712", "user.id=5", "false", "2027", "777", "ace", "trace", "47110", "rat", "timeout"},
+	} {
+		for _, text := range texts {
+			for _, list := range [][]string{{text}, {text, "other=1", "999999", "x1", "x2"}} {
+				if got := mustMatcher(t, Criteria{Contains: list}).Test(&segment.Row{Payload: []byte(row)}, false); got.Verdict != Verdict(want) {
+					t.Errorf("%q: got %+v", list, got)
+				}
+			}
+		}
 	}
 }
 
@@ -61,28 +75,38 @@ func TestWhereOnOTLPRows(t *testing.T) {
 	const jsonBody, textBody = `{"stringValue":"{\"order\":8675309}"}`, `{"stringValue":"order 8675309"}`
 	for _, c := range []struct {
 		body, where string
-		want        bool
-		err         error
+		want        Verdict
+		reason      string
 	}{
-		{textBody, "attributes.user.id=4711", true, nil},
-		{textBody, "attributes.user.id=471", false, nil},
-		{textBody, "attributes.name=Ann Lee", true, nil},
-		{textBody, "resource.process.pid=90210", true, nil},
-		{textBody, "scope_attributes.tenant=-6006", true, nil},
-		{textBody, "span_id=eee19b7ec3c1b174", true, nil},
-		{textBody, "body=order 8675309", true, nil},
-		{mapBody, "body.order=8675309", true, nil},
-		{jsonBody, "body.order=8675309", true, nil},
-		{jsonBody, "body.order=1", false, nil},
-		{textBody, "body.order=8675309", false, errBodyNotJSON},
-		{textBody, "attributes.ids=31337", false, errArray},
-		{textBody, "user.id=4711", false, errOTLPPath},
+		{textBody, "attributes.user.id=4711", Matched, ""},
+		{textBody, "attributes.user.id=471", NoMatch, ""},
+		{textBody, "attributes.user.id=90210", NoMatch, ""},
+		{textBody, "attributes.name=Ann Lee", Matched, ""},
+		{textBody, "resource.process.pid=90210", Matched, ""},
+		{textBody, "scope_attributes.tenant=-6006", Matched, ""},
+		{textBody, "span_id=eee19b7ec3c1b174", Matched, ""},
+		{textBody, "body=order 8675309", Matched, ""},
+		{mapBody, "body.order=8675309", Matched, ""},
+		{jsonBody, "body.order=8675309", Matched, ""},
+		{jsonBody, "body.order=1", NoMatch, ""},
+		{textBody, "body.order=8675309", Uncertain, reasonOTLPBody},
+		{textBody, "attributes.ids=31337", Uncertain, reasonPlace},
+		{textBody, "attributes.name=ann lee", Uncertain, reasonSpelling},
+		{textBody, "attributes.process.pid=90210", Uncertain, reasonPlace},
+		{textBody, "resource.user.id=4711", Uncertain, reasonPlace},
+		{jsonBody, "attributes.order=8675309", Uncertain, reasonPlace},
+		{textBody, "user.id=4711", Uncertain, reasonPlace},
+		{textBody, "user.id=1", Uncertain, reasonOTLPPath},
 	} {
 		path, value, _ := strings.Cut(c.where, "=")
-		got, err := mustMatcher(t, Criteria{Where: map[string][]string{path: {value}}}).Match(otlpRow(t, c.body), false)
-		if got != c.want || !errors.Is(err, c.err) {
-			t.Errorf("%s in %s: got %v, %v", c.where, c.body, got, err)
+		got := mustMatcher(t, Criteria{Where: map[string][]string{path: {value}}}).Test(otlpRow(t, c.body), false)
+		if got.Verdict != c.want || got.Reason != c.reason {
+			t.Errorf("%s in %s: got %+v", c.where, c.body, got)
 		}
+	}
+	both := Criteria{Where: map[string][]string{"attributes.vip": {"true"}, "attributes.user.id": {"4711"}}, Combine: All}
+	if got := mustMatcher(t, both).Test(otlpRow(t, textBody), false); got.Reason != reasonOTLPBatch {
+		t.Errorf("all paths in a row of two records: got %+v", got)
 	}
 }
 

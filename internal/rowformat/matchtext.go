@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/hex"
-	"math/bits"
-	"slices"
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
@@ -14,106 +12,24 @@ import (
 const (
 	// foldWindow is the most that is copied at once to ignore case.
 	foldWindow = 64 << 10
-	// Up to fewTexts, a search for each is faster than one rolling hash.
-	fewTexts = 4
 	// maxEscapeLevels covers JSON in a string of JSON, twice over.
 	maxEscapeLevels = 3
-
-	hashFactor = 0x9e3779b97f4a7c15
 )
 
-// textSet finds any of many case-folded texts. It is immutable.
-type textSet struct {
-	// texts are sorted, and none starts with another. So only the last one that sorts at or before
-	// some data can be its prefix.
-	texts             [][]byte
-	shortest, longest int
-
-	probe textProbe // the zero value for several texts
-
-	// filter has two bits for the hash of the first shortest bytes of each text.
-	filter  []uint64
-	shift   int
-	leaving uint64 // the weight of the byte that leaves the hash
-}
-
-func newTextSet(texts []string) *textSet {
-	if len(texts) == 0 {
-		return nil
-	}
-	lower := make([][]byte, len(texts))
-	for i, text := range texts {
-		lower[i] = appendFolded(make([]byte, 0, len(text)), []byte(text))
-	}
-	slices.SortFunc(lower, bytes.Compare)
-	s := &textSet{texts: lower[:0], shortest: len(lower[0]), leaving: 1}
-	for _, text := range lower {
-		if n := len(s.texts); n == 0 || !bytes.HasPrefix(text, s.texts[n-1]) {
-			s.texts = append(s.texts, text)
-			s.shortest, s.longest = min(s.shortest, len(text)), max(s.longest, len(text))
-		}
-	}
-	if len(s.texts) == 1 {
-		s.probe = newTextProbe(s.texts[0])
-	}
-	wordBits := max(bits.Len(uint(len(s.texts)))-1, 10)
-	s.filter, s.shift = make([]uint64, 1<<wordBits), 64-wordBits
-	for _, text := range s.texts {
-		word, mask := s.bitsOf(hashOf(text[:s.shortest]))
-		*word |= mask
-	}
-	for range s.shortest {
-		s.leaving *= hashFactor
-	}
-	return s
-}
-
-func hashOf(b []byte) (h uint64) {
-	for _, c := range b {
-		h = h*hashFactor + uint64(c)
-	}
-	return h
-}
-
-func (s *textSet) bitsOf(hash uint64) (word *uint64, mask uint64) {
-	hash *= hashFactor
-	return &s.filter[hash>>(s.shift&63)], 1<<(hash>>32&63) | 1<<(hash>>26&63)
-}
-
-func (s *textSet) in(lower []byte) bool {
-	if len(s.texts) <= fewTexts {
-		return slices.ContainsFunc(s.texts, func(text []byte) bool { return bytes.Contains(lower, text) })
-	}
-	if len(lower) < s.shortest {
-		return false
-	}
-	hash := hashOf(lower[:s.shortest])
-	for i := 0; ; i++ {
-		if word, mask := s.bitsOf(hash); *word&mask == mask && s.starts(lower[i:]) {
-			return true
-		}
-		if i+s.shortest == len(lower) {
-			return false
-		}
-		hash = hash*hashFactor + (uint64(lower[i+s.shortest]) - uint64(lower[i])*s.leaving)
-	}
-}
-
-func (s *textSet) starts(lower []byte) bool {
-	i, exact := slices.BinarySearchFunc(s.texts, lower, bytes.Compare)
-	return exact || i > 0 && bytes.HasPrefix(lower, s.texts[i-1])
-}
-
-// textMatcher is the part of a Matcher for Criteria.Contains.
+// textMatcher is the substring search of reads, for one text in any case. A copy with empty buffers is for another goroutine.
 type textMatcher struct {
-	set              *textSet // nil without texts
+	text             []byte // case-folded
+	probe            textProbe
 	lower, unescaped []byte
 }
 
+func newTextMatcher(text string) textMatcher {
+	folded := appendFolded(nil, []byte(text))
+	return textMatcher{text: folded, probe: newTextProbe(folded)}
+}
+
+// match reports whether data has the text, as it is or with JSON's escapes.
 func (m *textMatcher) match(data []byte) bool {
-	if m.set == nil {
-		return false
-	}
 	for level := 0; !m.inAnyCase(data); level++ {
 		if level == maxEscapeLevels || bytes.IndexByte(data, '\\') < 0 {
 			return false
@@ -128,13 +44,13 @@ func (m *textMatcher) match(data []byte) bool {
 }
 
 func (m *textMatcher) inAnyCase(data []byte) bool {
-	if m.set.probe.excludes(data) {
+	if m.probe.excludes(data) {
 		return false
 	}
-	overlap := utf8.UTFMax * m.set.longest // a letter can be longer in upper case
+	overlap := utf8.UTFMax * len(m.text) // a letter can be longer in upper case
 	for start := 0; start < len(data); start += foldWindow {
 		m.lower = appendFolded(m.lower[:0], data[start:min(start+foldWindow+overlap, len(data))])
-		if m.set.in(m.lower) {
+		if bytes.Contains(m.lower, m.text) {
 			return true
 		}
 	}

@@ -25,6 +25,50 @@ func AllRecords(payload []byte) iter.Seq[Record] {
 	}
 }
 
+// IsLogs reports whether AllRecords yields any record.
+func IsLogs(payload []byte) bool {
+	for range (Row{payload: payload}).encodedRecords {
+		return checker{}.isValid(payload, requestMessage, 0)
+	}
+	return false
+}
+
+// Texts yields each key at any depth with its string or bytes, and without a key the record's other texts.
+func (r *Record) Texts(yield func(key, text []byte) bool) {
+	for _, text := range [][]byte{r.SeverityText, r.EventName, r.Scope.Name, r.Scope.Version, r.Scope.SchemaURL, r.Resource.SchemaURL} {
+		if !yield(nil, text) {
+			return
+		}
+	}
+	_ = r.Body.texts(nil, yield) && r.Attributes.texts(yield) && r.Resource.Attributes.texts(yield) && r.Scope.Attributes.texts(yield)
+}
+
+func (a Attributes) texts(yield func(key, text []byte) bool) bool {
+	for pairs := (fields{message: a.message}); pairs.find(a.number); {
+		if key, value := decodePair(pairs.bytes); !value.texts(key, yield) {
+			return false
+		}
+	}
+	return true
+}
+
+func (v Value) texts(key []byte, yield func(key, text []byte) bool) bool {
+	if !yield(key, v.Bytes()) {
+		return false
+	}
+	if v.Kind == Map {
+		return Attributes{message: v.bytes, number: listItems}.texts(yield)
+	}
+	for items := (fields{message: v.bytes}); v.Kind == Array && items.find(listItems); {
+		var item Value
+		item.decode(items.bytes)
+		if !item.texts(nil, yield) {
+			return false
+		}
+	}
+	return true
+}
+
 func (a *Attributes) omitRepeated(previous *[]byte) {
 	if bytes.Equal(a.message, *previous) {
 		a.message = nil

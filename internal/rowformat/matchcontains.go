@@ -1,0 +1,283 @@
+package rowformat
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/hex"
+	"strconv"
+	"strings"
+
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+)
+
+// place is what a text is in its row.
+type place uint8
+
+const (
+	inValue place = iota
+	// inPersonName is the value of a field such as name or full_name.
+	inPersonName
+	inFieldName
+	// acrossFields is a whole document or header, for the values that have a name too, such as "id":42.
+	acrossFields
+	// inBinary has no boundaries that can be trusted.
+	inBinary
+	// inRemainder is the bytes of something that was searched in its decoded form.
+	inRemainder
+	// inGuess is one reading of binary data.
+	inGuess
+)
+
+// containsMatcher is the part of a Matcher for Criteria.Contains. A prefilter rules out most data. The
+// rest is divided into names and values, and each occurrence in those is judged by its neighbours.
+type containsMatcher struct {
+	condition
+	prefilter
+	substring bool
+
+	view, canonical, searched, value, rendered []byte
+}
+
+func (m *containsMatcher) searchRecord(r *topic.Record, value *content, decode RecordDecoder) {
+	m.searchContent(value)
+	if len(r.Key) > 0 {
+		key := content{data: r.Key, isKey: true, decode: decode}
+		m.searchContent(&key)
+	}
+	for _, h := range r.Headers {
+		m.searchHeader(h)
+	}
+	if len(r.Txn) > 0 && m.mayHave(r.Txn) {
+		m.searchEmbedded(r.Txn)
+	}
+}
+
+func (m *containsMatcher) searchContent(c *content) {
+	switch kind := kindOf(c.data); {
+	case !c.isKey && looksLikeOTLP(c.data, kind) && m.searchOTLP(c.data):
+	case kind == binaryData:
+		m.searchBinary(c)
+	default:
+		if kind == otherText && !m.searchNumber(c.data, c.isKey) {
+			m.doubt = reasonEncoding
+		}
+		m.searchDocument(trimBOM(c.data))
+	}
+}
+
+func (m *containsMatcher) searchBinary(c *content) {
+	text, failure := c.unframed()
+	raw := inBinary
+	switch {
+	case text != nil:
+		m.searchDocument(text)
+		raw = inRemainder // the text has bytes in base64, and omits the fields that the schema lacks
+	case failure != "":
+		m.doubt = failure
+	case !m.searchNumber(c.data, c.isKey):
+		m.doubt = reasonBinary
+	}
+	if m.mayHave(c.data) {
+		m.searchText(c.data, raw)
+	}
+}
+
+// searchNumber reads a binary key or header as Kafka's serializers write integers and UUIDs.
+func (m *containsMatcher) searchNumber(data []byte, isKeyOrHeader bool) (ok bool) {
+	if !isKeyOrHeader {
+		return false
+	}
+	text := m.rendered[:0]
+	switch len(data) {
+	case 1:
+		text = strconv.AppendInt(text, int64(data[0]), 10)
+	case 2:
+		text = strconv.AppendInt(text, int64(int16(binary.BigEndian.Uint16(data))), 10)
+	case 4:
+		text = strconv.AppendInt(text, int64(int32(binary.BigEndian.Uint32(data))), 10)
+		text = strconv.AppendInt(append(text, '\n'), int64(int32(binary.LittleEndian.Uint32(data))), 10)
+	case 8:
+		text = strconv.AppendInt(text, int64(binary.BigEndian.Uint64(data)), 10)
+		text = strconv.AppendInt(append(text, '\n'), int64(binary.LittleEndian.Uint64(data)), 10)
+	case 16:
+		for _, group := range [][]byte{data[:4], data[4:6], data[6:8], data[8:10], data[10:]} {
+			text = append(hex.AppendEncode(text, group), '-')
+		}
+		text = hex.AppendEncode(append(text[:len(text)-1], '\n'), data)
+	default:
+		return false
+	}
+	if m.rendered = text; m.mayHave(text) {
+		m.searchText(text, inGuess)
+	}
+	return true
+}
+
+func (m *containsMatcher) searchHeader(h topic.Header) {
+	if kindOf(h.Value) != utf8Text && !m.searchNumber(h.Value, true) {
+		m.doubt = reasonBinary
+	}
+	m.rendered = append(append(append(m.rendered[:0], h.Key...), ": "...), h.Value...)
+	if !m.mayHave(m.rendered) {
+		return
+	}
+	m.searchText(m.rendered[:len(h.Key)], inFieldName)
+	m.searchEmbedded(h.Value)
+	m.searchText(m.rendered, acrossFields)
+}
+
+// searchEmbedded searches a part of a row that is usually text.
+func (m *containsMatcher) searchEmbedded(data []byte) {
+	if kindOf(data) == binaryData {
+		m.searchText(data, inBinary)
+		return
+	}
+	m.searchValue(data, inValue, 0)
+}
+
+func (m *containsMatcher) searchDocument(text []byte) {
+	if m.mayHave(text) {
+		m.searchValue(text, inValue, 0)
+	}
+}
+
+// searchValue searches a text that may be JSON, inside depth strings of JSON.
+func (m *containsMatcher) searchValue(text []byte, at place, depth int) {
+	if depth == maxDecodeLevels || !isJSONDocument(text) {
+		m.searchText(text, at)
+		return
+	}
+	// The tokens of valid JSON need no parser, and no recursion however deep it is.
+	at = inValue
+	for rest := text; len(rest) > 0; {
+		size := 1
+		switch c := rest[0]; {
+		case c == '"':
+			size = stringLen(rest)
+			token := unquote(rest[:size])
+			if isName := byteAt(rest, spaceEnd(rest, size)) == ':'; isName {
+				m.searchText(token, inFieldName)
+				at = placeOfValue(token)
+			} else {
+				m.searchValue(token, at, depth+1)
+			}
+		case c == '-' || isDigit(rune(c)) || c == 't' || c == 'f' || c == 'n':
+			size = valueEnd(rest, 0, 0)
+			m.searchText(rest[:size], inValue)
+		}
+		rest = rest[size:]
+	}
+	m.searchText(text, acrossFields)
+}
+
+// isJSONDocument accepts an object, an array or a string.
+func isJSONDocument(text []byte) bool {
+	first := byteAt(text, spaceEnd(text, 0))
+	return (first == '{' || first == '[' || first == '"') && validJSON(text)
+}
+
+func placeOfValue(name []byte) place {
+	if n := len(name) - len("name"); n >= 0 && bytes.EqualFold(name[n:], []byte("name")) {
+		return inPersonName
+	}
+	return inValue
+}
+
+// searchText searches a text at each level of its escapes.
+func (m *containsMatcher) searchText(text []byte, at place) {
+	if !hasEscapes(text) {
+		m.canonical = m.set.speller.appendCanonical(m.canonical[:0], text)
+		m.searchCanonical(at, true)
+		return
+	}
+	m.searchLevels(text, at, lettersAreEscapesInQuotes)
+	if bytes.IndexByte(text, '\\') >= 0 {
+		m.searchLevels(text, at, lettersAreEscapes)
+	}
+}
+
+func (m *containsMatcher) searchLevels(text []byte, at place, rule escapeRule) {
+	m.view = append(m.view[:0], text...)
+	for level := 0; ; level++ {
+		// The canonical text is a copy, so the view can be decoded in place before it is judged.
+		m.canonical = m.set.speller.appendCanonical(m.canonical[:0], m.view)
+		size := len(m.view)
+		m.view = appendDecoded(m.view[:0], m.view, rule)
+		isLast := len(m.view) == size
+		m.searchCanonical(at, isLast && rule == lettersAreEscapesInQuotes)
+		if isLast || level == maxDecodeLevels {
+			return
+		}
+	}
+}
+
+// searchCanonical judges each occurrence in m.canonical. Unless that is decoded, an escape may hide a neighbour.
+func (m *containsMatcher) searchCanonical(at place, isDecoded bool) {
+	m.searched = loosen(append(m.searched[:0], m.canonical...))
+	for start, entry := m.set.next(m.searched, 0); entry >= 0; start, entry = m.set.next(m.searched, start+1) {
+		for ; entry >= 0; entry = m.set.entries[entry].prefix {
+			e := &m.set.entries[entry]
+			o := occurrenceAt(m.canonical, start, start+int(e.end-e.start))
+			if !m.counts(e, at) || o.splitsLetter() {
+				continue
+			}
+			found := m.judge(&o, e, at)
+			isAsGiven := !e.decoded && strings.ContainsAny(m.set.values[e.value], `\%`)
+			if found == wholeValue && !isDecoded && !isAsGiven {
+				found = partOfValue
+			}
+			if found != notFound {
+				m.note(e.value, found)
+			}
+		}
+	}
+}
+
+// counts reports whether an occurrence can change what is known of its value.
+func (m *containsMatcher) counts(e *textEntry, at place) bool {
+	known := m.findings.byValue[e.value]
+	if at == acrossFields {
+		return known != wholeValue && known != wholeName && known != partOfName && spansFields(m.set.textOf(e))
+	}
+	if m.isUndecoded(at) {
+		return known == notFound
+	}
+	return known != wholeValue
+}
+
+func (m *containsMatcher) isUndecoded(at place) bool {
+	return at == inRemainder || at == inBinary && !m.substring
+}
+
+// spansFields reports whether a value has the punctuation of JSON, of a header or of an OTLP record's line.
+func spansFields(value []byte) bool { return bytes.ContainsAny(value, `="[]{},:`) }
+
+func (m *containsMatcher) judge(o *occurrence, e *textEntry, at place) finding {
+	switch {
+	case at == inGuess && o.isWhole():
+		return otherSpelling
+	case at == inGuess:
+		return notFound
+	case m.isUndecoded(at):
+		return inUndecoded
+	}
+	inName, isWholeName := o.inName()
+	if at == inFieldName {
+		inName, isWholeName = true, len(o.value) == len(m.canonical)
+	}
+	isPartial := !o.isWhole() || at == inPersonName && o.inLongerName()
+	switch {
+	case inName && isWholeName:
+		return wholeName
+	case inName && o.inWord() && !m.substring && !isDigit(o.edge(o.before)):
+		return insideName
+	case inName:
+		return partOfName
+	case isPartial && !m.substring:
+		return partOfValue
+	}
+	if m.value = m.set.appendValue(m.value[:0], e); !spells(o.value, m.value) {
+		return otherSpelling
+	}
+	return wholeValue
+}

@@ -1,0 +1,241 @@
+package rowformat
+
+import (
+	"bytes"
+	"math/bits"
+	"slices"
+	"unicode/utf8"
+
+	"github.com/strandline/strandline/internal/otlp/otlprow"
+)
+
+const (
+	// Up to fewTexts, a search for each is faster than one rolling hash.
+	fewTexts = 4
+
+	hashFactor = 0x9e3779b97f4a7c15
+)
+
+// bitFilter rules out most hashes that were not added. Each has two bits in one word.
+type bitFilter struct {
+	words []uint64
+	shift int
+}
+
+func newBitFilter(hashes int) bitFilter {
+	wordBits := max(bits.Len(uint(hashes))-1, 10)
+	return bitFilter{words: make([]uint64, 1<<wordBits), shift: 64 - wordBits}
+}
+
+func (f bitFilter) bitsOf(hash uint64) (word *uint64, mask uint64) {
+	hash *= hashFactor
+	return &f.words[hash>>(f.shift&63)], 1<<(hash>>32&63) | 1<<(hash>>26&63)
+}
+
+func (f bitFilter) add(hash uint64) {
+	word, mask := f.bitsOf(hash)
+	*word |= mask
+}
+
+func (f bitFilter) mayHave(hash uint64) bool {
+	word, mask := f.bitsOf(hash)
+	return *word&mask == mask
+}
+
+// textSet finds all occurrences of the values of Criteria.Contains in a loosened text. It is immutable.
+type textSet struct {
+	values  []string
+	speller *speller
+
+	// entries are sorted by their loosened texts, which are parts of texts.
+	entries           []textEntry
+	texts             []byte
+	shortest, longest int
+
+	probes []textProbe // one per entry, if there are few
+	// filter has the hash of the first shortest bytes of each text.
+	filter  bitFilter
+	leaving uint64 // the weight of the byte that leaves the hash
+
+	// These say that some value can be what an OTLP row shows but does not store as text.
+	hasScalar, spansFields bool
+}
+
+type textEntry struct {
+	start, end uint32
+	// prefix is the last earlier entry whose text starts this one, or -1.
+	prefix int32
+	value  int32
+	// decoded means that the text is the value without its escapes.
+	decoded bool
+}
+
+func newTextSet(values []string, speller *speller) *textSet {
+	size := 0
+	for _, value := range values {
+		size += len(value)
+	}
+	s := &textSet{values: values, speller: speller, entries: make([]textEntry, 0, len(values)), texts: make([]byte, 0, size), leaving: 1}
+	for i, value := range values {
+		s.add(textEntry{value: int32(i)})
+		if hasEscapes([]byte(value)) {
+			decoded := appendFullyDecoded(nil, []byte(value))
+			if len(decoded) < len(value) && bytes.ContainsFunc(decoded, isWord) {
+				s.add(textEntry{value: int32(i), decoded: true})
+			}
+		}
+	}
+	slices.SortFunc(s.entries, func(a, b textEntry) int { return bytes.Compare(s.textOf(&a), s.textOf(&b)) })
+	s.filter = newBitFilter(len(s.entries))
+	for i := range s.entries {
+		text := s.textOf(&s.entries[i])
+		s.entries[i].prefix = s.prefixFrom(int32(i-1), text)
+		s.filter.add(hashOf(text[:s.shortest]))
+		if len(s.entries) <= fewTexts {
+			s.probes = append(s.probes, newCanonicalProbe(text))
+		}
+	}
+	for range s.shortest {
+		s.leaving *= hashFactor
+	}
+	return s
+}
+
+func (s *textSet) add(e textEntry) {
+	e.start = uint32(len(s.texts))
+	s.texts = s.appendValue(s.texts, &e)
+	e.end = uint32(len(s.texts))
+	text := s.textOf(&e)
+	s.hasScalar = s.hasScalar || otlprow.MayBeScalar(string(text))
+	s.spansFields = s.spansFields || otlprow.MaySpanFields(s.values[e.value])
+	loosen(text)
+	if len(s.entries) == 0 || len(text) < s.shortest {
+		s.shortest = len(text)
+	}
+	s.entries, s.longest = append(s.entries, e), max(s.longest, len(text))
+}
+
+// appendValue appends an entry's canonical text, which is not loosened.
+func (s *textSet) appendValue(dst []byte, e *textEntry) []byte {
+	value := []byte(s.values[e.value])
+	if e.decoded {
+		value = appendFullyDecoded(nil, value)
+	}
+	return s.speller.appendCanonical(dst, value)
+}
+
+func (s *textSet) textOf(e *textEntry) []byte { return s.texts[e.start:e.end] }
+
+// prefixFrom returns the first entry in a chain of prefixes that starts a text, or -1.
+func (s *textSet) prefixFrom(entry int32, text []byte) int32 {
+	for entry >= 0 && !bytes.HasPrefix(text, s.textOf(&s.entries[entry])) {
+		entry = s.entries[entry].prefix
+	}
+	return entry
+}
+
+func hashOf(b []byte) (h uint64) {
+	for _, c := range b {
+		h = h*hashFactor + uint64(c)
+	}
+	return h
+}
+
+// next returns the first offset from an offset at which texts start, and the longest of them. The
+// others are its chain of prefixes. The entry is -1 if there is none.
+func (s *textSet) next(loose []byte, from int) (at int, entry int32) {
+	shortest, leaving, filter := s.shortest, s.leaving, s.filter
+	if len(loose)-from < shortest {
+		return 0, -1
+	}
+	hash := hashOf(loose[from : from+shortest])
+	for at = from; ; at++ {
+		if filter.mayHave(hash) {
+			if entry = s.longestAt(loose[at:]); entry >= 0 {
+				return at, entry
+			}
+		}
+		if at+shortest == len(loose) {
+			return 0, -1
+		}
+		hash = hash*hashFactor + (uint64(loose[at+shortest]) - uint64(loose[at])*leaving)
+	}
+}
+
+// longestAt relies on the order: each text that starts loose also starts the last one that sorts at or before it.
+func (s *textSet) longestAt(loose []byte) int32 {
+	after, _ := slices.BinarySearchFunc(s.entries, loose, func(e textEntry, loose []byte) int {
+		if bytes.Compare(s.textOf(&e), loose) <= 0 {
+			return -1
+		}
+		return 1
+	})
+	return s.prefixFrom(int32(after-1), loose)
+}
+
+func (s *textSet) in(loose []byte) bool {
+	if s.probes == nil {
+		_, entry := s.next(loose, 0)
+		return entry >= 0
+	}
+	return slices.ContainsFunc(s.entries, func(e textEntry) bool { return bytes.Contains(loose, s.textOf(&e)) })
+}
+
+func (s *textSet) probesExclude(data []byte) bool {
+	for i := range s.probes {
+		if !s.probes[i].excludes(data) {
+			return false
+		}
+	}
+	return s.probes != nil
+}
+
+// newCanonicalProbe leaves out the characters of a loosened text that the data can spell otherwise.
+func newCanonicalProbe(loose []byte) textProbe {
+	const other = 0xff
+	ascii := bytes.Clone(loose)
+	for i, c := range ascii {
+		if hasAccent := byteAt(loose, i+1) >= utf8.RuneSelf; hasAccent || c == ' ' || c == '\'' {
+			ascii[i] = other
+		}
+	}
+	p := newTextProbe(ascii)
+	if bytes.IndexByte(ascii, 'i') >= 0 {
+		p.aliases = append(p.aliases, []byte("ı"), []byte(string(combiningDot)))
+	}
+	return p
+}
+
+// prefilter rules out the data that has no value in any spelling, not even as a substring. It is for one goroutine.
+type prefilter struct {
+	set            *textSet
+	loose, decoded []byte
+}
+
+func (p *prefilter) mayHave(data []byte) bool {
+	for level := 0; !p.hasUnescaped(data); level++ {
+		if level == maxDecodeLevels || !hasEscapes(data) {
+			return false
+		}
+		p.decoded = appendDecoded(p.decoded[:0], data, lettersAreEscapes) // in place from the second level on
+		if len(p.decoded) == len(data) {
+			return false
+		}
+		data = p.decoded
+	}
+	return true
+}
+
+func (p *prefilter) hasUnescaped(data []byte) bool {
+	if p.set.probesExclude(data) {
+		return false
+	}
+	overlap := utf8.UTFMax * p.set.longest // a letter can be longer in upper case
+	for start := 0; start < len(data); start += foldWindow {
+		p.loose = p.set.speller.appendCanonical(p.loose[:0], data[start:min(start+foldWindow+overlap, len(data))])
+		if p.set.in(loosen(p.loose)) {
+			return true
+		}
+	}
+	return false
+}
