@@ -13,10 +13,11 @@ import (
 // The states of a Receipt.
 const (
 	ReceiptPending  = "pending"
+	ReceiptPartial  = "partial"
 	ReceiptComplete = "complete"
 )
 
-// Receipt records an erasure or a purge. It names no stream, and nothing that was searched for.
+// Receipt records an erasure or a purge. It has nothing that was searched for, and no name but those in LimitedTo.
 type Receipt struct {
 	ID        string `json:"id"`
 	Reference string `json:"reference,omitempty"`
@@ -29,18 +30,25 @@ type Receipt struct {
 	RowsEstimated bool   `json:"rows_estimated,omitempty"`
 	// Superseded counts the older values of compacted keys that were erased too.
 	Superseded uint64 `json:"superseded,omitempty"`
-	// Unchecked counts the rows that an erasure could not read or parse. The receipt does not cover them.
+	// Unchecked counts the rows that may match, and that nobody has erased or reviewed since.
 	Unchecked uint64 `json:"unchecked,omitempty"`
 	Streams   int    `json:"streams"`
 	// Deadline is when the rows should have left every bucket. A pending receipt is Overdue after it.
 	Deadline time.Time `json:"deadline"`
-	// State becomes ReceiptComplete once the auditor has found no copy in any bucket.
+	// State is ReceiptPending until the auditor has found no copy in any bucket. It is then ReceiptComplete
+	// if all that the request named was searched, and otherwise ReceiptPartial.
 	State   string `json:"state"`
 	Overdue bool   `json:"overdue"`
-	// Reasons say why it is pending.
+	// Reasons say why it is not complete.
 	Reasons     []ReceiptReason `json:"reasons,omitempty"`
 	CheckedAt   time.Time       `json:"checked_at,omitzero"`
 	CompletedAt time.Time       `json:"completed_at,omitzero"`
+	// LimitedTo has the prefixes of a token that covered only a part of what the request named.
+	LimitedTo []string `json:"limited_to,omitempty"`
+	// Review is set if someone has reviewed rows that may match, and has kept them.
+	Review *ReceiptReview `json:"review,omitempty"`
+	// ResolvedBy is the receipt of the later request that erased, searched or reviewed the rest.
+	ResolvedBy string `json:"resolved_by,omitempty"`
 	// Buckets were checked, and Caveats are what the auditor could not verify about them.
 	Buckets []string `json:"buckets,omitempty"`
 	Caveats []string `json:"caveats,omitempty"`
@@ -48,7 +56,14 @@ type Receipt struct {
 	NotCovered []string `json:"not_covered"`
 }
 
-// ReceiptReason is why a receipt is pending. Code is stable, such as "slots" or "versioning".
+// ReceiptReview records who has reviewed and kept some rows, and when.
+type ReceiptReview struct {
+	By   string    `json:"by"`
+	At   time.Time `json:"at"`
+	Rows uint64    `json:"rows"`
+}
+
+// ReceiptReason is why a receipt is pending or partial. Code is stable, such as "slots" or "versioning".
 type ReceiptReason struct {
 	Code   string `json:"code"`
 	Detail string `json:"detail"`

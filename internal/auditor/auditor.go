@@ -154,6 +154,7 @@ func (a *Auditor) Summary() Summary {
 	s := a.ledger.snapshot(a.Clock(), 2*a.cfg.BackoffMax)
 	a.stalls.show(&s)
 	s.Cleaning, s.Receipts = a.cleaner.Totals(), a.cleaner.Receipts()
+	s.PartialReceipts = a.cleaner.PartialReceipts()
 	s.Lost = len(a.lostKeys())
 	s.Versioned, s.Expiring = a.versioning.enabled.count(), a.expiring.count()
 	s.Budget = a.Budget.summary()

@@ -67,6 +67,7 @@ type receiptTier struct {
 	payloads         map[segment.Seq][]byte // of every row that was written
 	gone             []segment.Seq          // that must leave the buckets
 	receipts         int
+	search           erased.Search // of the next request
 }
 
 func newReceiptTier(tier *audittest.Tier) *receiptTier {
@@ -144,7 +145,7 @@ func (x *receiptTier) request(r erased.Receipt, rows map[string][]segment.Seq, r
 	}
 	x.receipts++
 	r.ID, r.Rows = fmt.Sprintf("%08x", x.receipts), commit.Rows
-	r, changes, err := erased.PrepareReceipt(x.Ctx(), x.DB, r, work)
+	r, changes, err := erased.PrepareReceipt(x.Ctx(), x.DB, r, work, x.search)
 	x.Must(err)
 	_, err = x.DB.UpdateState(x.Ctx(), append(commit.Changes, changes...)...)
 	x.Must(err)
@@ -183,7 +184,7 @@ func (x *receiptTier) audit(id string, limit time.Duration) erased.Receipt {
 	for end := x.Clock.Now().Add(limit); ; x.Clock.Advance(audittest.ReadGrace / 4) {
 		_, _ = x.auditor.Once(x.Ctx(), auditor.OnceOptions{InOrder: true}) // the receipt shows the outcome
 		r := x.receipt(id)
-		if r.State == erased.Complete || !x.Clock.Now().Before(end) {
+		if r.State != erased.Pending || !x.Clock.Now().Before(end) {
 			return r
 		}
 	}

@@ -268,7 +268,7 @@ func TestReceiptOfADeleteThatNeverHappenedIsDropped(t *testing.T) {
 	x.Must(err)
 	var work erased.Work
 	work.Add(&s, erased.Target{Stream: erased.TagOf(s.Name), Before: s.Last.Next()}, segment.Pos{}, chains)
-	r, changes, err := erased.PrepareReceipt(x.Ctx(), x.DB, erased.Receipt{ID: "1", Kind: erased.KindPurge, Unfinished: true}, work)
+	r, changes, err := erased.PrepareReceipt(x.Ctx(), x.DB, erased.Receipt{ID: "1", Kind: erased.KindPurge, Unfinished: true}, work, erased.Search{})
 	x.Must(err)
 	_, err = x.DB.UpdateState(x.Ctx(), changes...)
 	x.Must(err)
@@ -513,5 +513,28 @@ func TestReceiptWaitsForRunningWriters(t *testing.T) {
 	// The checks are a second apart, and a writer polls every 5 seconds.
 	if r := x.receipt(id); r.State != erased.Complete || checksWithoutSlot < 5 {
 		t.Errorf("after %d checks without the slot: %+v", checksWithoutSlot, r)
+	}
+}
+
+func TestReceiptWithGapsEndsAsPartial(t *testing.T) {
+	t.Parallel()
+	x := settledTier(t, packedRow)
+	request := func(s erased.Search, seq segment.Seq) string {
+		s.Digest, s.Began = []byte("ann"), x.Clock.Now()
+		x.search = s
+		return x.request(erased.Receipt{Kind: erased.KindErase, Reference: "T-1"}, map[string][]segment.Seq{"secret": {seq}}, false)
+	}
+	id := request(erased.Search{Unseen: 1}, 1)
+	r, sum := x.audit(id, threeGraces), x.auditor.Summary()
+	if r.State != erased.Partial || len(x.copies()) > 0 || sum.PartialReceipts != 1 || sum.Receipts.Pending != 0 {
+		t.Fatalf("receipt: %+v; %d partial and %d pending", r, sum.PartialReceipts, sum.Receipts.Pending)
+	}
+	if events := x.Audited("receipt-partial"); len(events) != 1 || !strings.Contains(events[0].Detail, "1 row unchecked") || len(x.Audited("receipt-complete")) > 0 {
+		t.Errorf("events: %+v", events)
+	}
+	request(erased.Search{}, 2)
+	x.mustComplete(id, threeGraces)
+	if n := x.auditor.Summary().PartialReceipts; n != 0 || len(x.Audited("receipt-complete")) != 1 {
+		t.Errorf("%d receipts are partial; events: %+v", n, x.Audited("receipt-complete"))
 	}
 }

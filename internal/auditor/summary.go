@@ -58,6 +58,8 @@ type Summary struct {
 	Cleaning cleaned.Totals `json:"cleaning,omitzero"`
 	// Receipts counts the pending receipts of the deployment, as last read by the clean duty.
 	Receipts erasure.Totals `json:"receipts,omitzero"`
+	// PartialReceipts counts those whose request has not searched all that it named.
+	PartialReceipts int `json:"partial_receipts,omitempty"`
 	// Versioned counts the buckets that keep deleted objects, unless Config.AcceptVersioned is set.
 	Versioned int `json:"versioned_buckets,omitempty"`
 	// Expiring counts the buckets with a lifecycle rule that deletes or archives live objects.

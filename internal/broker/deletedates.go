@@ -55,7 +55,7 @@ func completionsByEvent(receipts []erasure.Receipt) map[int64]time.Time {
 	first := map[int64]time.Time{}
 	for i := range receipts {
 		r := &receipts[i]
-		if r.State != erasure.Complete {
+		if r.State == erasure.Pending {
 			continue
 		}
 		for _, event := range r.Events {
@@ -156,7 +156,7 @@ func (d *ListedDelete) followReceipts(candidates []*erasure.Receipt, schedule he
 
 // expectedBy is the receipt's deadline, or a later date if the schedule has changed since the request.
 func (d *ListedDelete) expectedBy(r *erasure.Receipt, schedule health.Schedule) time.Time {
-	if r.State == erasure.Complete {
+	if r.State != erasure.Pending {
 		return r.Deadline.UTC()
 	}
 	requested := r.Requested

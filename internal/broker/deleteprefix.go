@@ -55,7 +55,7 @@ func (s *Session) DeletePrefix(ctx context.Context, q PrefixDelete) (PrefixDelet
 	if err := streamops.CheckPrefixesUnprotected(ctx, s.State(), prefixes); err != nil {
 		return out, err
 	}
-	receipt, err := s.newReceiptRun(ctx, q.Purge, Purge{Kind: erasure.KindPurge, Reference: q.Reference, Prefixes: prefixes})
+	receipt, err := s.newReceiptRun(ctx, q.Purge, Purge{Kind: erasure.KindPurge, Reference: q.Reference, Prefixes: prefixes, Named: q.Prefix})
 	if err != nil {
 		return out, err
 	}

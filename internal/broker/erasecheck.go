@@ -69,6 +69,7 @@ func (e *erasing) check(ctx context.Context) error {
 		return err
 	}
 	e.commit.Request = e.NewReceipt(erasure.KindErase, q.Reference, selection)
+	e.commit.Search.LimitedTo = e.limitedTo
 	err = e.checkUnprotected(ctx)
 	if q.DryRun && errors.Is(err, streamops.ErrProtected) {
 		e.refusal = err.Error()

@@ -64,8 +64,8 @@ func (s *Session) Receipts(ctx context.Context, q ReceiptQuery) (page ReceiptPag
 		return page, err
 	}
 	state := erasure.State(q.State)
-	if state != "" && state != erasure.Pending && state != erasure.Complete {
-		return page, fmt.Errorf("%w: state %.64q: use pending or complete", ErrInvalid, q.State)
+	if state != "" && state != erasure.Pending && state != erasure.Partial && state != erasure.Complete {
+		return page, fmt.Errorf("%w: state %.64q: use pending, partial or complete", ErrInvalid, q.State)
 	}
 	all, err := s.receiptsFor(ctx, q)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
@@ -21,6 +22,8 @@ type Purge struct {
 	Kind              erasure.Kind
 	Reference, Stream string
 	Prefixes          []string
+	// Named is the prefix that the request named. A limited token can have narrowed it to Prefixes.
+	Named string
 	// Only, if set, selects some of the streams with the prefixes.
 	Only func(*catalog.Stream) bool
 	// Before is nil for whole streams. It is zero for a trim whose position is not known yet.
@@ -54,6 +57,7 @@ type receiptRun struct {
 	// receipt has only the random part of its ID until it may have been stored.
 	receipt erasure.Receipt
 	work    erasure.Work
+	search  erasure.Search
 	// live has the ends of the targets that had rows to delete.
 	live map[erasure.Tag]segment.Pos
 	// counted is the stream of a trim, as it was before it.
@@ -93,7 +97,21 @@ func (s *Session) newReceiptRun(ctx context.Context, purges bool, p Purge) (*rec
 		selection = streamSet{name: p.Stream}.selection()
 	}
 	r.wanted, r.receipt = true, s.NewReceipt(p.Kind, p.Reference, selection)
-	return r, nil
+	r.search, err = s.searchOf(ctx, &p)
+	return r, err
+}
+
+// searchOf records a token's limit, and lets a purge with a wider token complete the receipt of such a one.
+func (s *Session) searchOf(ctx context.Context, p *Purge) (search erasure.Search, err error) {
+	if p.Named == "" {
+		return search, nil
+	}
+	search.Digest = []byte(p.Named)
+	if !slices.Equal(p.Prefixes, []string{p.Named}) {
+		search.LimitedTo = p.Prefixes
+	}
+	search.Began, err = s.catalog.Now(ctx)
+	return search, err
 }
 
 // inBatch is around in one journal entry, so that the receipt costs no further upload.
@@ -259,7 +277,7 @@ func (r *receiptRun) begin(ctx context.Context, counter *rowCounter) error {
 func (r *receiptRun) storeUnfinished(ctx context.Context) error {
 	unfinished := r.receipt
 	unfinished.Unfinished = true
-	stored, changes, err := erasure.PrepareReceipt(ctx, r.session.catalog, unfinished, r.work)
+	stored, changes, err := erasure.PrepareReceipt(ctx, r.session.catalog, unfinished, r.work, r.search)
 	if err != nil {
 		return err
 	}
@@ -318,7 +336,7 @@ func (r *receiptRun) schedule(ctx context.Context, deleted []catalog.Stream) err
 }
 
 func (r *receiptRun) storeFinished(ctx context.Context) error {
-	stored, changes, err := erasure.PrepareReceipt(ctx, r.session.catalog, r.receipt, r.work)
+	stored, changes, err := erasure.PrepareReceipt(ctx, r.session.catalog, r.receipt, r.work, r.search)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -66,8 +68,10 @@ func (a *app) purgeNotice(ctx context.Context, tg target, id string) string {
 func (a *deleteCommands) receiptsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "receipts", Short: "List and show the receipts of erasures and purges",
-		Long: "A receipt is pending until the auditor has checked every bucket and found no copy of its rows.\n\n" +
-			"Pending receipts are kept, and so are the newest " + countText(erasure.KeptReceipts) + " complete ones with a reference, and as many without one. " +
+		Long: "A receipt is pending until the auditor has checked every bucket and found no copy of its rows. " +
+			"It is then complete if all that its request named was searched. " +
+			"Otherwise it is partial, until a later request with its reference or ID erases the rest or records a review.\n\n" +
+			"Pending receipts are kept, and so are the newest " + countText(erasure.KeptReceipts) + " complete ones with a reference, and as many without one. The same bounds apply separately to partial ones. " +
 			"A limited token sees only the receipts of its own requests.",
 	}
 	cmd.AddCommand(a.receiptsList(), a.receiptsShow())
@@ -77,10 +81,10 @@ func (a *deleteCommands) receiptsCommand() *cobra.Command {
 func (a *deleteCommands) receiptsList() *cobra.Command {
 	cmd := &cobra.Command{Use: "ls", Aliases: []string{"list"}, Short: "List receipts, newest first", Args: cobra.NoArgs}
 	tg := newTarget(cmd.Flags())
-	state := cmd.Flags().String("state", "", "list only the receipts that are pending, or complete")
+	state := cmd.Flags().String("state", "", "list only the receipts that are pending, partial or complete")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if *state != "" && *state != client.ReceiptPending && *state != client.ReceiptComplete {
-			return usage("--state %q: use pending or complete", *state)
+		if !slices.Contains([]string{"", client.ReceiptPending, client.ReceiptPartial, client.ReceiptComplete}, *state) {
+			return usage("--state %q: use pending, partial or complete", *state)
 		}
 		return a.withTarget(cmd.Context(), tg, node.ModeRead, func(c *client.Client) error {
 			var all []client.Receipt
@@ -101,7 +105,7 @@ func (a *deleteCommands) receiptsList() *cobra.Command {
 
 func (a *deleteCommands) receiptsShow() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "show {ID | REFERENCE}", Short: "Show a receipt, why it is pending, and what it does not cover",
+		Use: "show {ID | REFERENCE}", Short: "Show a receipt, why it is not complete, and what it does not cover",
 		Long: "A reference can have several receipts. They are shown newest first, and with --json one per line.",
 		Args: cobra.ExactArgs(1),
 	}
@@ -147,6 +151,9 @@ func receiptState(r *client.Receipt) string {
 	}
 	if r.Unchecked > 0 {
 		state += ", " + rowCount(r.Unchecked) + " unchecked"
+	}
+	if r.Review != nil {
+		state += ", " + rowCount(r.Review.Rows) + " reviewed and kept"
 	}
 	return state
 }
@@ -215,16 +222,24 @@ func receiptFields(r *client.Receipt) (lines [][]string) {
 	if r.Superseded > 0 {
 		add("Superseded", countOf(r.Superseded, "older value")+" of compacted keys, erased too")
 	}
-	if r.Unchecked > 0 {
-		add("Unchecked", countOf(r.Unchecked, "row")+" could not be read or parsed at the time of the request, and may match")
+	for _, prefix := range r.LimitedTo {
+		lines = append(lines, []string{"Token limited to", strconv.Quote(prefix)})
 	}
+	if r.Review != nil {
+		add("Reviewed", fmt.Sprintf("%s kept %s at %s", r.Review.By, rowCount(r.Review.Rows), r.Review.At.Format(time.RFC3339)))
+	}
+	add("Resolved by", r.ResolvedBy)
 	addTime("Deadline", roundUp(r.Deadline))
 	add("State", receiptState(r))
 	for _, reason := range r.Reasons {
 		add("Reason", reason.Code+": "+reason.Detail)
 	}
 	addTime("Checked at", r.CheckedAt)
-	addTime("Completed at", roundUp(r.CompletedAt))
+	if r.State == client.ReceiptPartial {
+		addTime("Rows removed at", roundUp(r.CompletedAt))
+	} else {
+		addTime("Completed at", roundUp(r.CompletedAt))
+	}
 	add("Buckets", strings.Join(r.Buckets, ", "))
 	for _, caveat := range r.Caveats {
 		add("Caveat", caveat)

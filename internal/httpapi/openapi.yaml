@@ -574,7 +574,7 @@ paths:
       summary: List the receipts of erasures and purges, newest first
       description: Needs the scope view, read or admin. A limited token sees only the receipts of its own requests.
       parameters:
-        - {name: state, in: query, description: Either pending or complete., schema: {type: string}}
+        - {name: state, in: query, description: "One of pending, partial and complete.", schema: {type: string}}
         - {name: reference, in: query, schema: {type: string}}
         - {name: after, in: query, description: The previous page's next., schema: {type: string}}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
@@ -2257,17 +2257,25 @@ components:
         rows: {type: integer, minimum: 0, description: A purge also covers rows that were deleted before it but does not count them.}
         rows_estimated: {type: boolean}
         superseded: {type: integer, description: Older values of compacted keys that were erased too.}
-        unchecked: {type: integer, description: Rows that an erasure could not read or parse. The receipt does not cover them.}
+        unchecked: {type: integer, description: "Rows that may match, and that nobody has erased or reviewed since."}
         streams: {type: integer}
         deadline: {type: string, format: date-time}
-        state: {type: string, enum: [pending, complete], description: Complete once the auditor has found no copy in any bucket.}
+        state: {type: string, enum: [pending, partial, complete], description: "Pending until the auditor has found no copy in any bucket. Then complete if all that the request named was searched, and otherwise partial."}
         overdue: {type: boolean}
         reasons:
-          description: Why it is pending.
+          description: Why it is not complete.
           type: array
           items: {type: object, required: [code, detail], properties: {code: {type: string}, detail: {type: string}}}
         checked_at: {type: string, format: date-time}
         completed_at: {type: string, format: date-time}
+        limited_to: {type: array, items: {type: string}, description: The prefixes of a token that covered only a part of what the request named.}
+        review:
+          description: Who has reviewed rows that may match and has kept them.
+          type: object
+          required: [by, at, rows]
+          additionalProperties: false
+          properties: {by: {type: string}, at: {type: string, format: date-time}, rows: {type: integer}}
+        resolved_by: {$ref: "#/components/schemas/ReceiptID"}
         buckets: {type: array, items: {type: string}}
         caveats: {type: array, items: {type: string}, description: What the auditor could not verify about the buckets.}
         not_covered: {type: array, items: {type: string}}

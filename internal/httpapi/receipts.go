@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 
 	sdk "github.com/strandline/strandline/client"
@@ -34,8 +35,12 @@ func receiptOut(r *erasure.Receipt, now time.Time) sdk.Receipt {
 		Rows: r.Rows, RowsEstimated: r.RowsEstimated, Superseded: r.Superseded, Unchecked: r.Unchecked, Streams: r.Streams,
 		Deadline: r.Deadline.UTC(), State: string(r.State), Overdue: r.Overdue(now), CheckedAt: r.Checked.UTC(), CompletedAt: r.Completed.UTC(),
 		Buckets: r.Buckets, Caveats: r.Caveats, NotCovered: notCovered(),
+		LimitedTo: r.Coverage.LimitedTo, ResolvedBy: r.Coverage.ResolvedBy,
 	}
-	for _, reason := range r.Reasons {
+	if review := r.Coverage.Review; review.Rows > 0 {
+		out.Review = &sdk.ReceiptReview{By: cmp.Or(review.By, "anonymous"), At: review.At.UTC(), Rows: review.Rows}
+	}
+	for _, reason := range slices.Concat(r.Reasons, r.Gaps()) {
 		out.Reasons = append(out.Reasons, sdk.ReceiptReason(reason))
 	}
 	return out

@@ -147,3 +147,21 @@ func TestReceiptsNeedTheirFormatLevel(t *testing.T) {
 		t.Errorf("a plain purge returned %s", got)
 	}
 }
+
+func TestAPurgeRecordsItsTokensLimit(t *testing.T) {
+	x := newReceiptTeams(t)
+	x.appendRows("a/", 0, 1)
+	x.appendRows("ab/", 0, 1)
+	const request = "DELETE /v1/streams?prefix=a&purge=true&reference=T-1"
+	isLimit := func(r sdk.ReceiptReason) bool { return r.Code == "limited-token" }
+	limited := x.purge("a", request, "")
+	if !slices.Equal(limited.LimitedTo, []string{"a/"}) || !slices.ContainsFunc(limited.Reasons, isLimit) {
+		t.Fatalf("receipt: %+v", limited)
+	}
+	wider := x.purge("root", request, "")
+	var after sdk.Receipt
+	x.near.site.must(json.Unmarshal([]byte(x.want(200, "a", "GET /v1/receipts/"+limited.ID, "")), &after))
+	if after.ResolvedBy != wider.ID || slices.ContainsFunc(after.Reasons, isLimit) || len(x.receiptIDs("root", "&state=partial")) > 0 {
+		t.Errorf("after a purge without the limit: %+v", after)
+	}
+}

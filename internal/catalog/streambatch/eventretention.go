@@ -31,7 +31,7 @@ func incidentKinds() []string {
 // RequestKinds lists the journaled events of clients' requests, except trims, which can be routine.
 func RequestKinds() []string {
 	return []string{
-		"delete", "delete-prefix", "erase", "receipt-complete", "retention-rule",
+		"delete", "delete-prefix", "erase", "receipt-complete", "receipt-dropped", "receipt-partial", "retention-rule",
 		"topic-create", "topic-change", "topic-defaults", "topic-delete",
 		"acl-create", "acl-delete", "user-set", "user-delete",
 		"group-delete", "group-offsets-delete", "group-reset", "transaction-abort",

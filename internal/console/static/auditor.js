@@ -35,6 +35,8 @@ const EVENTS = {
   "trim": ["", "Stream % was trimmed."],
   "erase": ["", "Rows were erased, with receipt %."],
   "receipt-complete": ["good", "Receipt % is complete."],
+  "receipt-dropped": ["warn", "The partial receipt % was dropped."],
+  "receipt-partial": ["warn", "Receipt % is only partial."],
   "retention-rule": ["", "The retention rule for prefix % was changed."],
   "cursor-create": ["", "A cursor was created on stream %."],
   "cursor-reset": ["", "A cursor of stream % was reset."],

@@ -27,6 +27,9 @@ const row = (receipt) => [
   h("div", { class: "prose" }, stateBadge(receipt),
     receipt.completed_at ? below(deadline(receipt.completed_at)) : null,
     (receipt.reasons ?? []).map((reason) => below(sentence(reason.detail))),
+    (receipt.limited_to ?? []).map((prefix) => below(["The token was limited to ", code(prefix), "."])),
+    receipt.review ? below([`${receipt.review.by} reviewed and kept ${number(receipt.review.rows)} of the rows on `, date(receipt.review.at), "."]) : null,
+    receipt.resolved_by ? below(["Resolved by ", unbroken(receipt.resolved_by), "."]) : null,
     (receipt.caveats ?? []).map((caveat) => below(sentence(caveat)))),
 ];
 

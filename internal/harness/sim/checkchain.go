@@ -172,7 +172,7 @@ func (k *checker) happened(c segment.Chain, r slotRow) {
 	case rec.inHistory && !k.mayRepeat(rec):
 		k.violated("I1", "%q is twice in the history, the second time at %s seq %d", short(r.payload), c, r.seq)
 	default:
-		rec.inHistory, rec.in, rec.at = true, c, r.seq
+		rec.inHistory, rec.in, rec.at, rec.sum = true, c, r.seq, r.sum
 	}
 }
 

@@ -183,7 +183,7 @@ func (k *checker) checkReceipts() {
 		if promised.complete {
 			continue
 		}
-		if stored := k.storedReceipt(promised.id); stored != nil && stored.State == erasure.Complete {
+		if stored := k.storedReceipt(promised.id); stored != nil && stored.State != erasure.Pending {
 			promised.complete = true
 			k.sim.cover.hitLocked(k.sim, "receipt complete")
 			k.noCopyOf(promised)
@@ -209,8 +209,8 @@ func (k *checker) noCopyOf(promised *promisedReceipt) {
 			if t == nil {
 				continue
 			}
-			rows, sum := t.span(at, at)
-			if rows > 0 && k.model.stream(r.stream).has(got{at, sum}) && k.sim.stands(key) {
+			rows, sum := t.span(at, at) // after a failover, another row can have its position
+			if isOwn := rows > 0 && sum == r.sum; isOwn && k.model.stream(r.stream).has(got{at, sum}) && k.sim.stands(key) {
 				k.violated(ruleReceipt, "receipt %s is complete, but %s has %q at %s of %q", promised.id, key, short(r.payload), at, r.stream)
 				return
 			}
@@ -244,7 +244,7 @@ func (k *checker) receiptsComplete() {
 		switch stored := k.storedReceipt(promised.id); {
 		case stored == nil:
 			k.violated(ruleReceipt, "receipt %s was acknowledged, but the catalog does not have it", promised.id)
-		case stored.State == erasure.Complete:
+		case stored.State != erasure.Pending:
 			k.noCopyOf(promised)
 		case !k.excusedByLostObject():
 			k.violated(ruleReceipt, "receipt %s is still pending: %+v", promised.id, stored.Reasons)

@@ -56,6 +56,7 @@ type record struct {
 	was       bool          // until the catalog was rolled back
 	in        segment.Chain // where, and at
 	at        segment.Seq
+	sum       uint64 // of the row there
 
 	laterLife int // see enterLaterTopic
 

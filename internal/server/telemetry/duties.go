@@ -22,6 +22,7 @@ func (src *Sources) observeDuties(s sink) {
 	s.put("strandline_cleaning_behind_seconds", sum.Cleaning.BehindSeconds)
 	s.put("strandline_receipts_pending", float64(sum.Receipts.Pending))
 	s.put("strandline_receipts_overdue", float64(sum.Receipts.Overdue))
+	s.put("strandline_receipts_partial", float64(sum.PartialReceipts))
 	s.put("strandline_lost_objects", float64(sum.Lost))
 	s.put("strandline_versioned_buckets", float64(sum.Versioned))
 	s.put("strandline_expiring_buckets", float64(sum.Expiring))

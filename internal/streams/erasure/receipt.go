@@ -49,13 +49,14 @@ const (
 // State is whether the auditor has found the buckets free of a receipt's rows.
 type State string
 
-// The states of a receipt.
+// The states of a receipt. A partial one has no copy of its rows left either, but has Gaps.
 const (
 	Pending  State = "pending"
+	Partial  State = "partial"
 	Complete State = "complete"
 )
 
-// Reason is why a receipt is pending. Detail never names a stream.
+// Reason is why a receipt is pending or partial. Detail never names a stream.
 type Reason struct {
 	Code   string `json:"code"`
 	Detail string `json:"detail"`
@@ -64,7 +65,8 @@ type Reason struct {
 // ReasonNotCheckedYet is the code of a receipt that no auditor has checked since its last request.
 const ReasonNotCheckedYet = "not-checked-yet"
 
-// Receipt records an erasure or a purge. It names no stream, and nothing that was searched for.
+// Receipt records an erasure or a purge. It has no value that was searched for, and names no
+// stream except through the prefixes of a limited token.
 type Receipt struct {
 	ID          string `json:"id"`
 	Reference   string `json:"reference,omitempty"`
@@ -86,6 +88,9 @@ type Receipt struct {
 	Reasons []Reason `json:"reasons,omitempty"`
 	Buckets []string `json:"buckets,omitempty"`
 	Caveats []string `json:"caveats,omitempty"`
+
+	// Coverage has a record of its own. Unchecked is the sum of its rows that may still match.
+	Coverage Coverage `json:"-"`
 
 	// Selection is the SelectionOf the request. It is never shown, nor are the fields after it.
 	Selection uint64 `json:"selection,omitempty"`
@@ -113,7 +118,7 @@ func (r *Receipt) LinkEvents(times ...int64) (added bool) {
 	return len(r.Events) > before
 }
 
-// Totals counts the receipts that are not complete.
+// Totals counts the pending receipts.
 type Totals struct {
 	Pending int `json:"pending"`
 	Overdue int `json:"overdue"`
@@ -158,8 +163,10 @@ func CheckReference(reference string) error {
 	return nil
 }
 
-// IsReceiptKey reports whether a key of the state table is that of a receipt.
-func IsReceiptKey(key string) bool { return strings.HasPrefix(key, receiptKeys) }
+// IsReceiptKey reports whether a key of the state table is that of a receipt or its gaps.
+func IsReceiptKey(key string) bool {
+	return strings.HasPrefix(key, receiptKeys) || strings.HasPrefix(key, coverageKeys) || strings.HasPrefix(key, keptKeys)
+}
 
 // isID reports whether a text has the form of a whole ID.
 func isID(text string) bool {
@@ -174,13 +181,12 @@ func Find(ctx context.Context, state catalog.StateStore, idOrReference string) (
 		return nil, nil
 	}
 	if isID(idOrReference) {
-		var r Receipt
-		version, err := statetable.Load(ctx, state, receiptKeys+idOrReference, &r)
+		tasks, err := loadTasks(ctx, state, idOrReference)
 		if err != nil {
 			return nil, err
 		}
-		if version != 0 {
-			return []Receipt{r}, nil
+		if len(tasks) > 0 {
+			return []Receipt{tasks[0].Receipt}, nil
 		}
 	}
 	all, err := Receipts(ctx, state)
@@ -192,13 +198,19 @@ func Find(ctx context.Context, state catalog.StateStore, idOrReference string) (
 
 // Receipts returns every receipt, newest first.
 func Receipts(ctx context.Context, state catalog.StateStore) ([]Receipt, error) {
+	// The gaps are read first, because a receipt is pending again when its last gap is closed.
+	coverage, err := listCoverage(ctx, state)
+	if err != nil {
+		return nil, err
+	}
 	records, err := catalog.AllState(ctx, state, receiptKeys)
 	if err != nil {
 		return nil, fmt.Errorf("list the receipts: %w", err)
 	}
 	all := make([]Receipt, len(records))
 	for i := range records {
-		if err := statetable.Decode(records[i], &all[i]); err != nil {
+		id := strings.TrimPrefix(records[i].Key, receiptKeys)
+		if err := all[i].decode(records[i], coverage[id]); err != nil {
 			return nil, err
 		}
 	}

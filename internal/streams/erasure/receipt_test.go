@@ -43,7 +43,7 @@ func (s *receiptStore) commit(changes []catalog.StateChange, err error) {
 func (s *receiptStore) erase(reference string, rows uint64, w Work) Receipt {
 	s.t.Helper()
 	s.requests++
-	r, changes, err := PrepareReceipt(s.t.Context(), s, Receipt{ID: fmt.Sprintf("%08x", s.requests), Kind: KindErase, Reference: reference, Rows: rows}, w)
+	r, changes, err := PrepareReceipt(s.t.Context(), s, Receipt{ID: fmt.Sprintf("%08x", s.requests), Kind: KindErase, Reference: reference, Rows: rows}, w, Search{})
 	s.commit(changes, err)
 	return r
 }
@@ -146,7 +146,8 @@ func TestPruneKeepsTheNewestOfEachSort(t *testing.T) {
 	for page := range slices.Chunk(changes, catalog.MaxPage) {
 		s.commit(page, nil)
 	}
-	s.commit(PreparePrune(t.Context(), s))
+	pruned, _, err := PreparePrune(t.Context(), s)
+	s.commit(pruned, err)
 	found, err := Find(t.Context(), s, oldest.Reference)
 	if n := s.count(receiptKeys); err != nil || len(found) != 0 || n != KeptReceipts+2 || s.count(repeatKeys) != 1 {
 		t.Errorf("%d receipts remain, and of the oldest %+v, %v", n, found, err)

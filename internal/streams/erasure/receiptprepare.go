@@ -12,6 +12,7 @@ import (
 
 const (
 	// KeptReceipts is how many complete receipts with a reference are kept, and how many without one.
+	// Partial receipts are counted apart, so that complete ones never displace them.
 	KeptReceipts = 10_000
 	// prunedAtOnce keeps the changes of one transaction below catalog.MaxPage.
 	prunedAtOnce = 500
@@ -39,44 +40,83 @@ func deadlineFrom(ctx context.Context, cat catalog.Catalog) (now, deadline time.
 	return now, now.Add(RemovalTime(grace)), nil
 }
 
-// PrepareReceipt returns a request's receipt, and the conditional changes that store it. There are
-// none if an earlier receipt already covers the request. After catalog.ErrConflict, prepare again.
+// request is one call of PrepareReceipt.
+type request struct {
+	Receipt
+	work          Work
+	search        Search
+	coverage      Coverage
+	now, deadline time.Time
+}
+
+// PrepareReceipt returns a request's receipt, and the conditional changes that store it and narrow the
+// gaps of earlier ones. There are none if an earlier receipt already covers the request. After
+// catalog.ErrConflict, prepare again.
 //
 // r.ID is the random part of a new ID. If the same caller has made the same request with the same
-// reference, its pending receipt is continued instead. With a whole ID, that receipt is updated.
-func PrepareReceipt(ctx context.Context, cat catalog.Catalog, r Receipt, w Work) (Receipt, []catalog.StateChange, error) {
+// reference, its pending or partial receipt is continued instead. With a whole ID, that receipt is updated.
+func PrepareReceipt(ctx context.Context, cat catalog.Catalog, r Receipt, w Work, s Search) (Receipt, []catalog.StateChange, error) {
 	now, deadline, err := deadlineFrom(ctx, cat)
 	if err != nil {
 		return Receipt{}, nil, err
 	}
-	earlier, repeatVersion, err := findEarlier(ctx, cat, &r)
+	q := &request{Receipt: r, work: w, search: s, coverage: s.coverage(r.RequestedBy, now), now: now, deadline: deadline}
+	open, err := q.findOpen(ctx, cat)
 	if err != nil {
 		return Receipt{}, nil, err
 	}
-	update := isID(r.ID)
+	own, changes, err := q.prepareOwn(ctx, cat, open)
+	if err != nil {
+		return Receipt{}, nil, err
+	}
+	others, err := q.resolveOthers(ctx, cat, open, own.ID)
+	return own.Receipt, append(changes, others...), err
+}
+
+func (q *request) prepareOwn(ctx context.Context, state catalog.StateStore, open []Task) (*Task, []catalog.StateChange, error) {
+	update := isID(q.ID)
+	if i := slices.IndexFunc(open, func(t Task) bool { return t.repeatKey() == q.repeatKey() && q.repeats(&t) }); i >= 0 && !update {
+		changes, err := q.extend(ctx, state, &open[i])
+		return &open[i], changes, err
+	}
+	if q.coverage.recorded() && !update { // a receipt has the gaps of only one search
+		return q.create(nil)
+	}
+	earlier, repeatVersion, err := findEarlier(ctx, state, &q.Receipt)
+	if err != nil {
+		return nil, nil, err
+	}
 	if earlier != nil && (update || earlier.State == Pending) {
-		if update && earlier.State == Pending {
-			deadline = earlier.Deadline
-		}
-		changes, err := earlier.extend(ctx, cat, &r, &w, deadline)
-		return earlier.Receipt, changes, err
+		changes, err := q.extend(ctx, state, earlier)
+		return earlier, changes, err
 	}
-	nothingNew := r.Rows+r.Superseded == 0 && !w.coversDeleted()
-	if earlier != nil && nothingNew && r.Unchecked <= earlier.Unchecked {
-		return earlier.Receipt, nil, nil
+	if earlier != nil && earlier.State == Complete && q.addsNothing() {
+		return earlier, nil, nil
 	}
-	if !update {
-		r.ID = now.Format(idTime) + "-" + r.ID
+	return q.create(&repeatVersion)
+}
+
+func (q *request) addsNothing() bool { return q.Rows+q.Superseded == 0 && !q.work.coversDeleted() }
+
+// create returns a new receipt. With a repeatVersion, any later request of the caller with the same
+// reference and selection can continue it, also through a server of release 0.7.0.
+func (q *request) create(repeatVersion *int64) (*Task, []catalog.StateChange, error) {
+	t := &Task{Receipt: q.Receipt}
+	if !isID(t.ID) {
+		t.ID = q.now.Format(idTime) + "-" + t.ID
 	}
-	r.Requested, r.Deadline = now, deadline
-	t := Task{Receipt: r}
-	w = w.union(&Work{})
-	changes := t.setWork(&w)
-	if r.Reference != "" {
-		changes = append(changes, catalog.StateChange{Key: r.repeatKey(), Value: []byte(r.ID), Expect: repeatVersion})
+	t.Requested, t.Deadline = q.now, q.deadline
+	gaps, err := t.setCoverage(q.coverageOf(t), q.search.Kept)
+	if err != nil {
+		return nil, nil, err
+	}
+	w := q.work.union(&Work{})
+	changes := append(t.setWork(&w), gaps...)
+	if t.Reference != "" && repeatVersion != nil {
+		changes = append(changes, catalog.StateChange{Key: t.repeatKey(), Value: []byte(t.ID), Expect: *repeatVersion})
 	}
 	saved, err := t.Save()
-	return t.Receipt, append(changes, saved...), err
+	return t, append(changes, saved...), err
 }
 
 // findEarlier returns the receipt that a request repeats or updates, or nil, and the version of its repeatKey.
@@ -106,34 +146,40 @@ func findEarlier(ctx context.Context, state catalog.StateStore, r *Receipt) (_ *
 	return &tasks[0], repeatVersion, nil
 }
 
-// extend adds a request to its earlier receipt.
-func (t *Task) extend(ctx context.Context, state catalog.StateStore, r *Receipt, w *Work, deadline time.Time) ([]catalog.StateChange, error) {
+// extend adds the request to its earlier receipt.
+func (q *request) extend(ctx context.Context, state catalog.StateStore, t *Task) ([]catalog.StateChange, error) {
+	gaps, err := q.narrow(ctx, state, t, t.ID)
+	if err != nil {
+		return nil, err
+	}
 	before, err := t.Work(ctx, state)
 	if err != nil {
 		return nil, err
 	}
-	after := before.union(w)
-	sameWork := t.State == Pending && after.equal(&before)
-	sameCounts := r.Rows+r.Superseded == 0 && r.Unchecked <= t.Unchecked
-	newEvents := t.LinkEvents(r.Events...)
-	if sameWork && sameCounts && t.Unfinished == r.Unfinished {
+	after := before.union(&q.work)
+	sameWork := t.State == Pending && after.equal(&before) || t.State == Partial && q.addsNothing()
+	newEvents := t.LinkEvents(q.Events...)
+	if sameWork && q.Rows+q.Superseded == 0 && len(gaps) == 0 && t.Unfinished == q.Unfinished {
 		if newEvents {
 			return t.Save()
 		}
 		return nil, nil
 	}
-	if t.Unfinished || r.ID == t.ID { // both requests counted the same rows
-		t.Rows = max(t.Rows, r.Rows)
+	if t.Unfinished || q.ID == t.ID { // both requests counted the same rows
+		t.Rows = max(t.Rows, q.Rows)
 	} else {
-		t.Rows += r.Rows
+		t.Rows += q.Rows
 	}
-	t.Superseded += r.Superseded
-	t.Unchecked, t.Streams = max(t.Unchecked, r.Unchecked), max(t.Streams, r.Streams)
-	t.RowsEstimated = t.RowsEstimated || r.RowsEstimated
-	t.Unfinished, t.Deadline = r.Unfinished, deadline
+	t.Superseded += q.Superseded
+	t.Streams = max(t.Streams, q.Streams)
+	t.RowsEstimated = t.RowsEstimated || q.RowsEstimated
+	t.Unfinished = q.Unfinished
+	if isRetry := q.ID == t.ID && t.State == Pending; !isRetry {
+		t.Deadline = q.deadline
+	}
 	changes := t.setWork(&after)
 	saved, err := t.Save()
-	return append(changes, saved...), err
+	return slices.Concat(changes, gaps, saved), err
 }
 
 // PrepareWithdraw returns the changes that delete the receipt of a purge that was refused. There
@@ -146,36 +192,41 @@ func PrepareWithdraw(ctx context.Context, state catalog.StateStore, id string) (
 	return dropAll(ctx, state, slices.DeleteFunc(tasks, func(t Task) bool { return !t.Unfinished }))
 }
 
-// PreparePrune returns the changes that delete some of the oldest receipts beyond KeptReceipts. It
-// reads every receipt, so call it only after one has become complete or Accepted.
-func PreparePrune(ctx context.Context, state catalog.StateStore) ([]catalog.StateChange, error) {
+// PreparePrune returns the changes that delete some of the oldest receipts beyond KeptReceipts, and
+// those of them that have gaps. It reads every receipt, so call it only after one has finished or become Accepted.
+func PreparePrune(ctx context.Context, state catalog.StateStore) (_ []catalog.StateChange, withGaps []Receipt, _ error) {
 	all, err := Receipts(ctx, state)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
+	type sort struct{ hasReference, hasGaps bool }
 	var ids []string
-	withReference, without := 0, 0
+	newer := map[sort]int{}
 	for i := range all {
 		if !all[i].prunable() {
 			continue
 		}
-		newer := &without
-		if all[i].Reference != "" {
-			newer = &withReference
-		}
-		*newer++
-		if *newer > KeptReceipts {
+		s := sort{all[i].Reference != "", all[i].Coverage.open()}
+		newer[s]++
+		if newer[s] > KeptReceipts {
 			ids = append(ids, all[i].ID)
 		}
 	}
 	tasks, err := loadTasks(ctx, state, ids[max(0, len(ids)-prunedAtOnce):]...)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return dropAll(ctx, state, slices.DeleteFunc(tasks, func(t Task) bool { return !t.prunable() }))
+	tasks = slices.DeleteFunc(tasks, func(t Task) bool { return !t.prunable() })
+	for i := range tasks {
+		if tasks[i].Coverage.open() {
+			withGaps = append(withGaps, tasks[i].Receipt)
+		}
+	}
+	changes, err := dropAll(ctx, state, tasks)
+	return changes, withGaps, err
 }
 
-func (r *Receipt) prunable() bool { return r.State == Complete || r.Accepted }
+func (r *Receipt) prunable() bool { return r.State != Pending || r.Accepted }
 
 // Reopen follows a restore, which can put erased and purged rows back into the buckets. It makes the
 // receipts that completed after a time pending again, and returns their number. Pending ones lose their
@@ -201,7 +252,7 @@ func Reopen(ctx context.Context, cat catalog.Catalog, completedAfter time.Time, 
 	reopened := 0
 	for i := range all {
 		r := &all[i]
-		completedEarlier := r.State == Complete && !r.Completed.After(completedAfter)
+		completedEarlier := r.State != Pending && !r.Completed.After(completedAfter)
 		if completedEarlier {
 			continue
 		}
@@ -212,7 +263,7 @@ func Reopen(ctx context.Context, cat catalog.Catalog, completedAfter time.Time, 
 		if err := statetable.Retry(ctx, func() error { return reopenReceipt(ctx, cat, r.ID, w, deadline) }); err != nil {
 			return reopened, fmt.Errorf("reopen receipt %s: %w", r.ID, err)
 		}
-		if r.State == Complete {
+		if r.State != Pending {
 			reopened++
 		}
 	}
@@ -227,18 +278,10 @@ func reopenReceipt(ctx context.Context, state catalog.StateStore, id string, w *
 	if len(tasks) == 0 {
 		return nil
 	}
-	t := &tasks[0]
-	before, err := t.Work(ctx, state)
+	changes, err := tasks[0].addWork(ctx, state, w, deadline)
 	if err != nil {
 		return err
 	}
-	after := before.union(w)
-	t.Deadline = deadline
-	changes := t.setWork(&after)
-	saved, err := t.Save()
-	if err != nil {
-		return err
-	}
-	_, err = state.UpdateState(ctx, append(changes, saved...)...)
+	_, err = state.UpdateState(ctx, changes...)
 	return err
 }

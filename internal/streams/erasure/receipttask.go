@@ -80,11 +80,11 @@ func Tasks(ctx context.Context, state catalog.StateStore, afterID string) ([]Tas
 	}
 }
 
-// loadTasks returns the receipts that exist, complete ones too. One query reads each with its progress.
+// loadTasks returns the receipts that exist, finished ones too. One query reads each with its progress and gaps.
 func loadTasks(ctx context.Context, state catalog.StateStore, ids ...string) ([]Task, error) {
 	var keys []string
 	for _, id := range ids {
-		keys = append(keys, receiptKeys+id, progressKeys+id)
+		keys = append(keys, receiptKeys+id, progressKeys+id, coverageKeys+id)
 	}
 	records, err := statetable.GetStates(ctx, state, keys)
 	if err != nil {
@@ -97,7 +97,7 @@ func loadTasks(ctx context.Context, state catalog.StateStore, ids ...string) ([]
 			continue
 		}
 		t := Task{receiptVersion: receipt.Version, progressVersion: records[progressKeys+id].Version}
-		if err := statetable.Decode(receipt, &t.Receipt); err != nil {
+		if err := t.decode(receipt, records[coverageKeys+id]); err != nil {
 			return nil, err
 		}
 		var p progress
@@ -197,15 +197,28 @@ func (t *Task) setWork(w *Work) []catalog.StateChange {
 	return changes
 }
 
-// Save returns the changes that store the task unless it has changed since it was read. With State
-// Complete, they delete its progress and targets. Read the task again before the next Save.
+// addWork returns the changes that make the task pending, with more work and a new deadline.
+func (t *Task) addWork(ctx context.Context, state catalog.StateStore, w *Work, deadline time.Time) ([]catalog.StateChange, error) {
+	before, err := t.Work(ctx, state)
+	if err != nil {
+		return nil, err
+	}
+	after := before.union(w)
+	t.Deadline = deadline
+	changes := t.setWork(&after)
+	saved, err := t.Save()
+	return append(changes, saved...), err
+}
+
+// Save returns the changes that store the task unless it has changed since it was read. With a final
+// State, they delete its progress and targets. Read the task again before the next Save.
 func (t *Task) Save() ([]catalog.StateChange, error) {
 	receipt, err := json.Marshal(&t.Receipt)
 	if err != nil {
 		return nil, fmt.Errorf("encode receipt %s: %w", t.ID, err)
 	}
 	changes := []catalog.StateChange{{Key: receiptKeys + t.ID, Value: receipt, Expect: t.receiptVersion}}
-	if t.State == Complete {
+	if t.State != Pending {
 		return append(changes, t.deleteProgress()...), nil
 	}
 	value, err := json.Marshal(progress{t.scope, t.Rewritten, t.SlotsDeleted, t.MirrorKeys, t.KeysListed})
@@ -247,6 +260,9 @@ func dropAll(ctx context.Context, state catalog.StateStore, tasks []Task) ([]cat
 		t := &tasks[i]
 		changes = append(changes, catalog.StateChange{Key: receiptKeys + t.ID, Expect: t.receiptVersion, Delete: true})
 		changes = append(changes, t.deleteProgress()...)
+		if t.Coverage.recorded() {
+			changes = append(changes, t.deleteCoverage()...)
+		}
 		if r := newest[t.repeatKey()]; string(r.Value) == t.ID {
 			changes = append(changes, catalog.StateChange{Key: r.Key, Expect: r.Version, Delete: true})
 		}

@@ -13,7 +13,6 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/streams/erasure"
-	"github.com/strandline/strandline/segment"
 )
 
 // ErasureCommit is one request's commit. Use the same value for all attempts of the request, so that
@@ -21,6 +20,8 @@ import (
 type ErasureCommit struct {
 	// Request is the receipt to ask for, without its counts.
 	Request erasure.Receipt
+	// Search has the request's gaps. CommitErasure adds the matches.
+	Search erasure.Search
 	// Committed runs inside the journal batch of an attempt that has changed something.
 	Committed func(ctx context.Context)
 
@@ -60,9 +61,13 @@ func (m *Manager) tryCommit(ctx context.Context, f *Found, work erasure.Work, c 
 	}
 	r := c.Request
 	r.Rows = min(f.Rows, pages.Rows) // a concurrent request may have erased some
-	r.Superseded, r.Unchecked, r.Streams = pages.Rows-r.Rows, f.Unchecked, f.Streams
+	r.Superseded, r.Streams = pages.Rows-r.Rows, f.Streams
+	search := c.Search
+	search.Erased = f.entries
+	// An unchecked row that the caller has not classified is a gap too.
+	search.Uncertain = max(search.Uncertain, f.Unchecked-min(f.Unchecked, search.Unreadable+search.Unseen))
 	work.Serial = pages.Serial
-	receipt, changes, err := erasure.PrepareReceipt(ctx, m.cat, r, work)
+	receipt, changes, err := erasure.PrepareReceipt(ctx, m.cat, r, work, search)
 	if err != nil {
 		return err
 	}
@@ -111,81 +116,6 @@ func (m *Manager) nameOldestPending(ctx context.Context, full error) error {
 		return full
 	}
 	return fmt.Errorf("%w; see strandline receipts show %s", full, tasks[i].ID)
-}
-
-// targetsOf returns the streams with found rows, and those with rows that the search could not see:
-// erased, deleted, expired or cleaned ones. It follows the search, which a trim may have overtaken.
-func (m *Manager) targetsOf(ctx context.Context, sel *eraseSelection) (w erasure.Work, _ error) {
-	cleaned, err := m.cleanedPartitions(ctx, sel)
-	if err != nil {
-		return w, err
-	}
-	chains, err := m.cat.Chains(ctx)
-	if err != nil {
-		return w, err
-	}
-	masks, err := m.masksOf(ctx, sel)
-	if err != nil {
-		return w, err
-	}
-	expired := map[segment.Chain]bool{}
-	for i := range chains {
-		expired[chains[i].Chain] = chains[i].WatermarkSeq > 0
-	}
-	err = m.eachSelected(ctx, sel, func(s *catalog.Stream) {
-		var last segment.Pos
-		if st := sel.byName[s.Name]; st != nil {
-			last = st.lastFound
-		}
-		mayHaveExpired := false
-		for i := range sel.epochs {
-			c := sel.chainOf(s.Name, sel.epochs[i].Epoch)
-			mayHaveExpired = mayHaveExpired || expired[c] && c.Epoch <= s.Last.Epoch
-			if seq := masks[c].Of(s.Name).Last(); seq != 0 {
-				last = later(last, segment.Pos{Epoch: c.Epoch, Seq: seq})
-			}
-		}
-		t := erasure.Target{Stream: erasure.TagOf(s.Name), Before: s.LiveFrom, Replaced: cleaned[s.Name]}
-		if t.Replaced {
-			last = later(last, s.Last)
-		}
-		if mayHaveExpired || later(last, t.Before) != (segment.Pos{}) {
-			w.Add(s, t, last, chains)
-		}
-	})
-	return w, err
-}
-
-// masksOf reads the stored masks, which can be newer than those of the process's cache.
-func (m *Manager) masksOf(ctx context.Context, sel *eraseSelection) (map[segment.Chain]*erasure.Mask, error) {
-	masks, stored := map[segment.Chain]*erasure.Mask{}, erasure.NewCache(m.state)
-	for i := range sel.epochs {
-		for shard := range segment.Shard(sel.epochs[i].Shards) {
-			c := segment.Chain{Epoch: sel.epochs[i].Epoch, Shard: shard}
-			if _, selected := sel.chains[c]; !selected {
-				continue
-			}
-			var err error
-			if masks[c], err = stored.Mask(ctx, c); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return masks, nil
-}
-
-// cleanedPartitions returns those whose older copies can have replaced values or aborted records.
-func (m *Manager) cleanedPartitions(ctx context.Context, sel *eraseSelection) (map[string]bool, error) {
-	cleaned := map[string]bool{}
-	if !slices.ContainsFunc(sel.streams, (*searchedStream).isPartition) {
-		return cleaned, nil
-	}
-	var deployment topic.CompactedList
-	if _, err := deployment.Load(ctx, m.state); err != nil {
-		return nil, err
-	}
-	mayBeCleaned := func(st *searchedStream) bool { return st.compacted || st.isPartition() && deployment.Transactions }
-	return cleaned, eachCleanedRef(ctx, m.cat, sel.streams, mayBeCleaned, func(ref *catalog.Ref) { cleaned[ref.Stream] = true })
 }
 
 // EraseAgain follows the return of a snapshot's rows, and applies the rule for compacted keys to the

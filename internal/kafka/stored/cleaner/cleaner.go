@@ -52,6 +52,7 @@ type Cleaner struct {
 	memory memory // only Run uses it
 
 	hasTransactions atomic.Bool
+	partialReceipts atomic.Int64
 
 	mu         sync.Mutex // the fields below
 	lastTotals cleaned.Totals
@@ -118,6 +119,9 @@ func (c *Cleaner) Receipts() erasure.Totals {
 	defer c.mu.Unlock()
 	return c.receipts
 }
+
+// PartialReceipts counts those as a pass last read them.
+func (c *Cleaner) PartialReceipts() int { return int(c.partialReceipts.Load()) }
 
 func (c *Cleaner) setReceipts(t erasure.Totals) {
 	c.mu.Lock()

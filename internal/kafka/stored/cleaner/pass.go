@@ -46,6 +46,7 @@ type pass struct {
 func (c *pass) runErasures(ctx context.Context) {
 	c.reportStep(ctx, erasedItem, c.removeErased(ctx))
 	c.reportStep(ctx, receiptsItem, c.checkReceipts(ctx))
+	c.reportStep(ctx, receiptsItem, c.countPartial(ctx))
 }
 
 func (c *pass) reportStep(ctx context.Context, item string, err error) {

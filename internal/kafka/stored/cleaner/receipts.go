@@ -1,6 +1,7 @@
 package cleaner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,8 @@ const (
 	batchTargets = 100_000
 	// abandonedAfter is how long the receipt of a delete that never happened is kept.
 	abandonedAfter = 7 * 24 * time.Hour
+	// recountEvery bounds how long the count of partial receipts can miss the work of another auditor.
+	recountEvery = time.Hour
 )
 
 // checkEvery is half of what a receipt's deadline allows beyond its three read graces.
@@ -30,6 +33,8 @@ func checkEvery(readGrace time.Duration) time.Duration { return readGrace / 8 }
 type receiptsMemory struct {
 	next time.Time // when all receipts are checked together, and the buckets may be listed again
 	byID map[string]*receiptMemory
+	// recount is when the partial receipts are counted again. It is zero once the pending ones have changed.
+	recount time.Time
 }
 
 // receiptMemory is what earlier checks of one receipt have found.
@@ -63,7 +68,7 @@ func (c *pass) checkReceipts(ctx context.Context) error {
 		return err
 	}
 	if len(tasks) == 0 {
-		clear(m.byID)
+		m.keepOnly(nil)
 		c.setReceipts(erasure.Totals{})
 		c.host.SetError(receiptsItem, nil)
 		return nil
@@ -88,7 +93,7 @@ func (c *pass) checkReceipts(ctx context.Context) error {
 		}
 	}
 	failures = append(failures, r.flush(ctx), r.pruneReceipts(ctx))
-	maps.DeleteFunc(m.byID, func(id string, _ *receiptMemory) bool { return !r.pending[id] })
+	m.keepOnly(r.pending)
 	c.setReceipts(r.totals)
 	if err := errors.Join(failures...); err != nil {
 		return err
@@ -96,6 +101,30 @@ func (c *pass) checkReceipts(ctx context.Context) error {
 	if r.scheduled {
 		c.host.SetError(receiptsItem, nil)
 	}
+	return nil
+}
+
+// keepOnly forgets the receipts that are no longer pending.
+func (m *receiptsMemory) keepOnly(pending map[string]bool) {
+	before := len(m.byID)
+	maps.DeleteFunc(m.byID, func(id string, _ *receiptMemory) bool { return !pending[id] })
+	if len(m.byID) < before {
+		m.recount = time.Time{}
+	}
+}
+
+// countPartial reads every receipt, so it does that only if one can have become partial or ceased to be.
+func (c *pass) countPartial(ctx context.Context) error {
+	m := &c.memory.receipts
+	if c.until(m.recount) > 0 {
+		return nil
+	}
+	partial, err := erasure.CountPartial(ctx, c.state)
+	if err != nil {
+		return err
+	}
+	m.recount = c.Clock().Add(recountEvery)
+	c.partialReceipts.Store(int64(partial))
 	return nil
 }
 
@@ -117,6 +146,9 @@ func (r *receiptRound) add(ctx context.Context, t *erasure.Task) error {
 	if m == nil {
 		m = new(receiptMemory)
 		r.memory.receipts.byID[t.ID] = m
+		if r.partialReceipts.Load() > 0 { // it can be one of them
+			r.memory.receipts.recount = time.Time{}
+		}
 	}
 	if !t.Accepted {
 		r.passWithin(max(r.until(m.next), r.until(r.memory.receipts.next)))
@@ -257,7 +289,7 @@ func (r *receiptRound) finish(ctx context.Context, checks []*receiptCheck) error
 	if len(events) == 0 {
 		return errors.Join(failures...)
 	}
-	r.prune = true
+	r.prune, r.memory.receipts.recount = true, time.Time{}
 	r.result.Worked += len(events)
 	r.host.Count("receipts completed", len(events))
 	// BUG: a crash here loses the events, as it does those of any request. The receipts are complete.
@@ -269,14 +301,15 @@ func (r *receiptRound) complete(ctx context.Context, c *receiptCheck) (stored bo
 	if err != nil {
 		return false, err
 	}
-	c.State, c.Reasons, c.Unfinished = erasure.Complete, nil, false
+	c.Finish()
+	c.Reasons, c.Unfinished = nil, false
 	c.Checked, c.Completed = now, now
 	changes, err := c.Save()
 	if err != nil {
 		return false, err
 	}
 	if stored, err = r.replace(ctx, c, changes); stored {
-		r.Logger.Info("receipt complete", "receipt", c.ID, "reference", c.Reference, "rows", c.Rows)
+		r.Logger.Info(finishedMessage(c.State), "receipt", c.ID, "reference", c.Reference, "rows", c.Rows)
 	}
 	return stored, err
 }
@@ -294,23 +327,58 @@ func (r *receiptRound) drop(ctx context.Context, c *receiptCheck) error {
 	return err
 }
 
+func finishedMessage(state erasure.State) string {
+	if state == erasure.Partial {
+		return "receipt partial"
+	}
+	return "receipt complete"
+}
+
 func completionEvent(r *erasure.Receipt) catalog.AuditRow {
 	detail := fmt.Sprintf("no bucket has a copy of its %s", printable.Count(int(r.Rows), "row"))
 	if r.Rows == 0 { // rows that were deleted before the request are covered, but not counted
 		detail = "no bucket has a copy of the rows that it covers"
 	}
+	if review := r.Coverage.Review; review.Rows > 0 {
+		detail += fmt.Sprintf("; %s reviewed and kept %s", cmp.Or(review.By, "anonymous"), printable.Count(int(review.Rows), "row"))
+	}
+	return receiptEvent("receipt-"+string(r.State), r, detail)
+}
+
+func receiptEvent(kind string, r *erasure.Receipt, detail string) catalog.AuditRow {
+	if r.Unchecked > 0 {
+		detail += "; " + printable.Count(int(r.Unchecked), "row") + " unchecked"
+	}
+	if r.Coverage.Limited {
+		detail += "; the token covered only a part of the selection"
+	}
 	if r.Reference != "" {
 		detail += "; reference " + r.Reference
 	}
-	return catalog.AuditRow{Kind: "receipt-complete", Subject: r.ID, Detail: detail}
+	return catalog.AuditRow{Kind: kind, Subject: r.ID, Detail: detail}
 }
 
-// pruneReceipts applies the bound on complete receipts.
+// pruneReceipts applies the bound on finished receipts. A partial one is an open request, so an event
+// precedes its deletion.
 func (r *receiptRound) pruneReceipts(ctx context.Context) error {
 	if !r.prune {
 		return nil
 	}
-	return r.deleteRecords(ctx, func() ([]catalog.StateChange, error) { return erasure.PreparePrune(ctx, r.state) })
+	return r.deleteRecords(ctx, func() ([]catalog.StateChange, error) {
+		changes, withGaps, err := erasure.PreparePrune(ctx, r.state)
+		if err != nil {
+			return nil, err
+		}
+		if len(withGaps) == 0 {
+			return changes, nil
+		}
+		events := make([]catalog.AuditRow, len(withGaps))
+		for i := range withGaps {
+			r.Logger.Warn("dropping the oldest partial receipt, because too many are unresolved", "receipt", withGaps[i].ID, "reference", withGaps[i].Reference)
+			events[i] = receiptEvent("receipt-dropped", &withGaps[i], "it was the oldest of too many partial receipts")
+		}
+		return changes, journal.NewRecorder(r.Catalog).Record(ctx, events)
+	})
 }
 
 // deleteRecords applies and journals changes until prepare returns none.
