@@ -97,7 +97,7 @@ func (c *Client) Rows(ctx context.Context, stream string, o ReadOptions) iter.Se
 		return failing(fmt.Errorf("%s: %w: a stream name is required", q.op, ErrConfig))
 	}
 	if o.Contains != "" {
-		q.query = url.Values{"paged": {"false"}} // a page would look like the whole result
+		q.query = url.Values{"paged": {"false"}} // a server of 0.7.0 pages by default
 	}
 	return c.read(ctx, q, o)
 }

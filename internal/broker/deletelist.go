@@ -34,7 +34,10 @@ type DeletesPage struct {
 // Deletes lists the deletes that the events record, with the dates by which their rows leave the
 // bucket. A limited token sees its own, and without their callers those that can cover its streams.
 func (s *Session) Deletes(ctx context.Context, q DeletesQuery) (DeletesPage, error) {
-	rights, err := s.Rights(access.View)
+	rights, err := s.rightsWithin(access.View, q.Prefix)
+	if err == nil && q.Stream != "" {
+		err = s.CheckStream(rights, access.View, q.Stream)
+	}
 	if err != nil {
 		return DeletesPage{}, err
 	}

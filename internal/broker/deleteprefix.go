@@ -44,14 +44,11 @@ type PrefixDeleted struct {
 // atomic: after an error, repeat it. For a limited token, it covers only that token's streams.
 func (s *Session) DeletePrefix(ctx context.Context, q PrefixDelete) (PrefixDeleted, error) {
 	out := PrefixDeleted{Deletion: streamops.Deletion{Sample: []string{}}}
-	r, err := s.Rights(access.Admin)
+	r, err := s.rightsWithin(access.Admin, q.Prefix)
 	if err = cmp.Or(err, streamops.CheckDeletePrefix(q.Prefix)); err != nil {
 		return out, err
 	}
 	prefixes := r.Streams.Within(q.Prefix)
-	if len(prefixes) == 0 {
-		return out, s.CheckStream(r, access.Admin, q.Prefix)
-	}
 	if err := streamops.CheckPrefixesUnprotected(ctx, s.State(), prefixes); err != nil {
 		return out, err
 	}

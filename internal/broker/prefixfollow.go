@@ -34,7 +34,7 @@ type PrefixFollow struct {
 // each stream in order, and the position after them. The first batch is empty, and so are heartbeats.
 // It omits rows that are deleted before it reaches them.
 func (s *Session) FollowPrefix(ctx context.Context, q PrefixFollow, send func(rows [][]Row, position string) error) error {
-	rights, err := s.Rights(access.View)
+	rights, err := s.rightsWithin(access.View, q.Prefix)
 	if err := cmp.Or(err, streamops.CheckPrefix(q.Prefix)); err != nil {
 		return err
 	}

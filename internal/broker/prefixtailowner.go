@@ -269,7 +269,7 @@ func (t *prefixTail) endAtOwner(ctx context.Context) (_ segment.Term, next segme
 // waits for rows of the prefix from r.From on, and yields those that its disk has then. With r.FromEnd it yields none.
 // Start.Resume follows the rows. It is nil if r.From is no longer on the disk.
 func (s *Session) TailPrefixOwned(ctx context.Context, prefix string, shard segment.Shard, r Range, wait time.Duration) (Start, iter.Seq2[Row, error]) {
-	rights, err := s.Rights(access.View)
+	rights, err := s.rightsWithin(access.View, prefix)
 	if err != nil {
 		return Start{}, failed(err)
 	}

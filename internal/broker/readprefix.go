@@ -44,7 +44,7 @@ func (s *Session) ReadPrefix(ctx context.Context, q PrefixRead) iter.Seq2[Row, e
 }
 
 func (s *Session) prefixRows(ctx context.Context, q PrefixRead, run func(*prefixRead) error) iter.Seq2[Row, error] {
-	rights, err := s.Rights(access.View)
+	rights, err := s.rightsWithin(access.View, q.Prefix)
 	if err != nil {
 		return failed(err)
 	}

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
@@ -74,6 +75,41 @@ func (s *Session) AuthorizeCursor(scope string, id streamops.CursorID) error {
 		return s.RefuseLimited(r, scope, fmt.Sprintf("it is limited to cursors that start with %q; use such a name, or another token", []string(r.Cursors)))
 	}
 	return s.CheckStream(r, scope, id.Stream)
+}
+
+// rightsWithin is Rights for a request that selects streams by prefix. It refuses a prefix under which
+// the caller can have no stream, because an empty result would claim that there are none.
+func (s *Session) rightsWithin(scope, prefix string) (access.Rights, error) {
+	r, err := s.Rights(scope)
+	if err != nil {
+		return r, err
+	}
+	if len(r.Streams.Within(prefix)) == 0 {
+		return r, s.CheckStream(r, scope, prefix)
+	}
+	return r, nil
+}
+
+// RightsForLag is rightsWithin for a request that selects consumers by group or topic. Either may be empty.
+func (s *Session) RightsForLag(ctx context.Context, group, topic string) (access.Rights, error) {
+	r, err := s.Rights(access.View)
+	if err != nil {
+		return r, err
+	}
+	if on := OnGroup(group); group != "" && !on.within(r.Limits) {
+		return r, s.RefuseLimited(r, access.View, on.describeLimit(r.Limits))
+	}
+	if topic == "" || r.Streams == nil {
+		return r, nil
+	}
+	topics, err := s.TopicPrefix(ctx)
+	if err != nil {
+		return r, err
+	}
+	if topics == "" { // the deployment has no topics
+		return r, nil
+	}
+	return s.rightsWithin(access.View, topics.Streams(topic))
 }
 
 // CheckStream checks a name, or all names with a prefix. Its error depends only on the token.

@@ -45,7 +45,7 @@ const listedCursors = 100
 // If an owner that cannot be asked may have more of those, it fails with ErrUnpublished. Another writer's
 // request gets only such streams, and the shards that this process should list but cannot.
 func (s *Session) Streams(ctx context.Context, q StreamQuery, each func(*Stream) error) (skipped []segment.Shard, _ error) {
-	r, err := s.Rights(access.View)
+	r, err := s.rightsWithin(access.View, q.Prefix)
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,7 @@ import (
 
 // Usage sums what the caller's streams store. It reads only the catalog.
 func (s *Session) Usage(ctx context.Context, q health.UsageQuery) (*health.Usage, error) {
-	r, err := s.Rights(access.View)
+	r, err := s.rightsWithin(access.View, q.Prefix)
 	if err != nil {
 		return nil, err
 	}

@@ -102,10 +102,11 @@ func TestReadsExplainTheirRefusals(t *testing.T) {
 	team := with(anonymous, "--token-from", from)
 	cli(t, "x\n", with(team, "append", "a/1")...).want(t, exitOK)
 	for _, command := range []string{"cat", "tail"} {
-		cli(t, "", with(team, command, "--prefix", "b/")...).wantRows(t, "", false) // filtered, like a list
+		cli(t, "", with(team, command, "--prefix", "b/")...).want(t, exitFailed, `"a/"`)
 		cli(t, "", with(team, command, "--prefix", "a")...).wantRows(t, "a/1 x", false)
 		cli(t, "", with(team, command, "a/1", "--format", "logs", "--json")...).want(t, exitUsage, "--json")
 	}
+	cli(t, "", with(team, "streams", "--prefix", "b/")...).want(t, exitFailed, `"a/"`)
 	cli(t, "", with(team, "consume", "a/1", "--name", "c", "--format", "logs")...).want(t, exitOK, "x")
 	for _, args := range []string{"cat a/1", "tail --prefix a/", "streams", "append a/1", "consume a/1 --name c", "export --prefix a/ --to " + t.TempDir()} {
 		cli(t, "x\n", with(strings.Fields(args), anonymous...)...).want(t, exitFailed, "--token-from")

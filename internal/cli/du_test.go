@@ -211,7 +211,7 @@ func TestDuThroughAServer(t *testing.T) {
 		t.Errorf("a limited token got %+v", limited)
 	}
 	wantUsageEntries(t, duReport(t, as("team", "--depth", "2")...), "stream org/c 5", "prefix org/a/ 2")
-	wantUsageEntries(t, duReport(t, as("team", "org/b/")...))
+	cli(t, "", as("team", "du", "org/b/")...).want(t, exitFailed, "org/a/")
 
 	for _, flag := range []string{"--depth", "--limit"} {
 		cli(t, "", as("root", "du", flag, "-1")...).want(t, exitUsage, flag)

@@ -66,12 +66,12 @@ func TestDecodedReadsKeepToTheTokensLimits(t *testing.T) {
 	cli(t, framedRecords(), with(via, "append", "topics/orders/0", "--format", "envelope")...).want(t, exitOK)
 	for _, c := range []struct{ token, query, want, never string }{
 		{"all", "", "hidden", registryPassword},
-		{"all", "contains=HIDDEN&limit=1", `"rows":2,"more":true`, "note"},
+		{"all", "contains=HIDDEN&limit=1&paged=true", `"rows":2,"more":true`, "note"},
 		{"all", "contains=", "invalid-request", "searched"},
 		{"all", "contains=x&follow=true&paged=true", "invalid-request", "searched"},
 		{"team", "", "9007199254740993", "hidden"},
 		{"team", "follow=true&limit=3", "9007199254740993", "hidden"},
-		{"team", "contains=hidden", `"undecoded":3`, "payload"},
+		{"team", "contains=hidden&paged=true", `"undecoded":3`, "payload"},
 		{"other", "contains=id", "forbidden", "searched"},
 	} {
 		for _, server := range []string{a.url, b.url} { // one of them forwards

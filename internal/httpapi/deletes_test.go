@@ -59,7 +59,6 @@ func TestDeletesStayWithinATokensLimits(t *testing.T) {
 		{"viewer", "", []string{"delete-prefix c token root streams=4", "delete-prefix b/ token root streams=2", "trim " + names[3] + " token root T-2 rows=1", own}},
 		{"a", "", []string{"delete-prefix c", "trim " + names[3], own}},
 		{"b", "", []string{"delete-prefix b/ streams=2"}},
-		{"b", "&prefix=a/", nil},
 		{"root", "&stream=a/jobs/0", []string{own}},
 		{"root", "&stream=a/jobs", nil},
 	} {

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/base/filewatch"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/formatlevel"
+	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/segment"
 )
@@ -191,13 +192,41 @@ func TestRoutesRefuseByKind(t *testing.T) {
 	}
 }
 
+func TestSelectionOutsideTheTokenIsRefused(t *testing.T) {
+	x := newTeams(t)
+	x.fill("shared", "b/")
+	x.near.site.must(x.near.served.Stack.Topics.Enable(t.Context(), topics.Options{Advertise: "broker.invalid:9092", Prefix: "t/"}))
+	for _, path := range []string{
+		"rows?prefix=b/", "rows?prefix=z/", "rows?prefix=b/&tail=1", "rows?prefix=b/&contains=row",
+		"rows?prefix=b/&shard=0&from=1.1", "rows?prefix=b/&shard=0&from=1.1&wait=1ms", "streams?prefix=b/", "usage?prefix=b/",
+		"deletes?prefix=b/", "deletes?stream=b/0", "groups?topic=orders", "groups?group=other", "lag?topic=orders", "lag?group=other",
+	} {
+		if w := x.send("a-app", "GET /v1/"+path, ""); w.Code != 403 {
+			t.Errorf("%s: %d %s", path, w.Code, w.Body)
+		}
+	}
+}
+
+func TestFilteredReadIsPagedOnlyOnRequest(t *testing.T) {
+	x := newTeams(t)
+	const rows = 2 * searchBytes / 1000
+	_, path := x.stream("a/", 1)
+	x.want(200, "a", "POST "+path+"/rows", strings.Repeat("timeout"+strings.Repeat("x", 1000)+"\n", rows), "Content-Type", "text/plain")
+	for query, complete := range map[string]bool{"": true, "&paged=false": true, "&paged=true": false} {
+		body := x.want(200, "a", "GET "+path+"/rows?contains=timeout"+query, "")
+		if got := strings.Count(body, "timeout"); (got == rows) != complete || strings.Contains(body, `"more":true`) == complete {
+			t.Errorf("%q returned %d of %d rows", query, got, rows)
+		}
+	}
+}
+
 func TestListsAreFilteredBeforePaging(t *testing.T) {
 	x := newTeams(t)
 	published := x.fill("shared", "0/", "a/p", "b/", "c/p", "d/")
 	x.fill("local", "0/u", "a/u", "b/u", "c/u")
 	own := slices.DeleteFunc(x.live("root", "", 100), func(name string) bool { return name[0] != 'a' && name[0] != 'c' })
 	for _, limit := range []int{1, 3, 100} {
-		for prefix, want := range map[string][]string{"": own, "c": own[4:], "a/u": own[2:4], "b/": nil} {
+		for prefix, want := range map[string][]string{"": own, "c": own[4:], "a/u": own[2:4]} {
 			if got := x.live("a", prefix, limit); len(own) != 8 || !slices.Equal(got, want) {
 				t.Errorf("prefix %q, pages of %d: %q, want %q", prefix, limit, got, want)
 			}

@@ -113,8 +113,8 @@ paths:
           schema: {type: integer, minimum: 0}
         - name: paged
           in: query
-          description: 'End a filtered read after about 2 s, with {"end":true,"searched":{rows, more, last, after, offset, undecoded, reason}}. While more is true, continue with after. tail then counts all rows, and contains also searches decoded text. Excludes follow and other formats. The default is true if only contains filters such a read.'
-          schema: {type: boolean}
+          description: 'End a filtered read after about 2 s, with {"end":true,"searched":{rows, more, last, after, offset, undecoded, reason}}. While more is true, continue with after. tail then counts all rows, and contains also searches decoded text. Needs a filter, and excludes follow and other formats.'
+          schema: {type: boolean, default: false}
         - name: Strandline-Decode
           in: header
           description: Adds key_schema and payload_schema to Kafka records in Confluent's framing, and log to OTLP log records.
@@ -1496,7 +1496,7 @@ components:
       description: >-
         The scopes are append, view, read and admin, and read includes view. Each operation gives its scope in x-scope, or * if its description names several.
         Its x-kind says how it treats a token that is limited to some streams or cursors: named checks each name,
-        filtered lists and changes only what lies within the token's prefixes, and global returns 403.
+        filtered lists and changes only what lies within the token's prefixes and returns 403 for a prefix wholly outside them, and global returns 403.
     basic:
       type: http
       scheme: basic

@@ -45,7 +45,7 @@ func isFilteredRead(r *http.Request) bool {
 		return false
 	}
 	q := r.URL.Query()
-	paged, _ := isPaged(q) // the route rejects a bad value
+	paged, _ := boolParam(q, "paged") // the route rejects a bad value
 	needsOwner := paged || q.Has("offset") || q.Has("from_offset")
 	return (q.Has("contains") || q.Has("severity")) && !needsOwner
 }

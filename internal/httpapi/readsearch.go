@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"iter"
 	"net/http"
-	"net/url"
 	"time"
 
 	"github.com/strandline/strandline/internal/broker"
@@ -45,20 +44,9 @@ type searchProgress struct {
 	Reason    string `json:"reason,omitempty"`
 }
 
-// isPaged reports whether a read of a stream is a search. By default it is if contains= is all that
-// filters it, and it neither follows nor has another format than envelope.
-func isPaged(q url.Values) (bool, error) {
-	if q.Has("paged") {
-		return boolParam(q, "paged")
-	}
-	follows, _ := boolParam(q, "follow") // asksOf rejects a bad value
-	envelopes := q.Get("format") == "" || q.Get("format") == string(rowformat.Envelope)
-	return q.Has("contains") && !q.Has("severity") && !follows && envelopes, nil
-}
-
 // parseSearch moves the filter and the limit from the read to the search, if there is one.
 func (b *bounds) parseSearch(r *http.Request) error {
-	paged, err := isPaged(r.URL.Query())
+	paged, err := boolParam(r.URL.Query(), "paged")
 	switch {
 	case err != nil:
 		return err
@@ -67,7 +55,7 @@ func (b *bounds) parseSearch(r *http.Request) error {
 	case b.filter == nil:
 		return fmt.Errorf("%w: paged needs contains or severity", broker.ErrInvalid)
 	case b.follow || b.format != rowformat.Envelope || r.Method == http.MethodHead:
-		return fmt.Errorf("%w: a paged search cannot be combined with follow, HEAD, or a format other than envelope; set paged=false", broker.ErrInvalid)
+		return fmt.Errorf("%w: a paged search cannot be combined with follow, HEAD, or a format other than envelope; remove paged", broker.ErrInvalid)
 	}
 	b.search = &search{filter: b.filter, match: b.filter.NewMatch(), limit: b.Limit}
 	b.Filter, b.Limit = nil, 0

@@ -17,8 +17,7 @@ export class PartitionSearch {
   #last = null;
 
   constructor(source, { search, severity }) {
-    // A text alone makes a read a search.
-    Object.assign(this, { source, filter: { contains: search, severity, paged: severity && "true" } });
+    Object.assign(this, { source, filter: { contains: search, severity, paged: "true" } });
   }
 
   // An estimate, because offsets have gaps.

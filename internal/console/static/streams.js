@@ -82,7 +82,13 @@ export function streams(page) {
     patch(pages, streamPager(page, found, known));
   }, []);
   return [h("h1", {}, "Streams"), search, page.poll(async () => {
-    const listing = page.api.streams({ prefix, after, limit: PAGE + 1, live: !all });
+    let isForeign = false;
+    const listing = page.api.streams({ prefix, after, limit: PAGE + 1, live: !all }).catch((error) => {
+      // The text can still be part of a name that the token may see.
+      isForeign = Boolean(page.limited && prefix) && error.body?.status === 403;
+      if (!isForeign) throw error;
+      return [];
+    });
     const [status, listed] = await Promise.all([statusFor(page), listing]), hasPages = Boolean(after) || listed.length > PAGE;
     found = listed;
     counting.show(hasPages, (part) => hasPages && countAll(part));
@@ -91,7 +97,7 @@ export function streams(page) {
       [streamLink(s.stream), s.deleted && [" ", badge("deleted")]], rowsOf(s), sizeOf(s), position(s.unpublished ?? s.last),
       s.details.shard, keptFor(status, s), worstLag(s),
     ]);
-    const empty = after ? "No more streams." : prefix ? [`No stream's name starts with “${prefix}”. `, link(`Open “${prefix}” anyway`, "stream", { name: prefix })] : "No streams found.";
+    const empty = isForeign ? `Your token does not cover streams that start with “${prefix}”.` : after ? "No more streams." : prefix ? [`No stream's name starts with “${prefix}”. `, link(`Open “${prefix}” anyway`, "stream", { name: prefix })] : "No streams found.";
     return (!found.length && status && firstRow(status)) || card(null,
       table(["Stream", ">Uploaded rows", ">Stored size", ">Last position", ">Shard", ">Retention", ">Cursor lag"], rows, empty),
       note(rows.length > 0 && "Counts, sizes and lag cover uploaded rows. ≈ marks an estimate, and ≥ a lower bound. A stream without a retention rule shows its shard's policy. ",

@@ -62,7 +62,7 @@ func (p *PartitionLag) place() streamops.Place { return streamops.Place{Offset: 
 // GroupLags returns a page of offsets by group and topic, and q.After for the next page. It works
 // in every process, and filters before it pages, as Cursors does.
 func (s *Session) GroupLags(ctx context.Context, q LagQuery) (out []Lag, next string, _ error) {
-	r, err := s.caller.Rights(access.View)
+	r, err := s.caller.RightsForLag(ctx, q.Group, q.Topic)
 	if err == nil && q.Stream != "" {
 		err = s.caller.CheckStream(r, access.View, q.Stream)
 	}

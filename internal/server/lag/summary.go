@@ -51,7 +51,7 @@ type Point struct {
 // Summary covers what the caller may view. A group or a topic selects only groups.
 func (m *Monitor) Summary(ctx context.Context, caller *broker.Session, group, topic string) (Summary, error) {
 	out := Summary{History: []Point{}}
-	r, err := caller.Rights(access.View)
+	r, err := caller.RightsForLag(ctx, group, topic)
 	if err != nil {
 		return out, err
 	}
