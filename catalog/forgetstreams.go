@@ -12,11 +12,11 @@ type ForgetBatch struct {
 	Events []AuditRow
 	// Force skips the check for older processes.
 	Force bool
-	// Exclude05 makes releases up to 0.5.0 refuse the catalog. Only PostgreSQL sees their processes.
+	// Exclude06 makes releases up to 0.6.0 refuse the catalog. Only PostgreSQL sees their processes.
 	// Only package formatlevel sets it.
-	Exclude05 bool
-	// Exclude06 does the same for release 0.6.0.
 	Exclude06 bool
+	// Exclude07 does the same for release 0.7.0.
+	Exclude07 bool
 }
 
 // Forgetter removes finished streams.

@@ -17,5 +17,5 @@ func TestOpenMigratesAnOldDeployment(t *testing.T) {
 	}
 	wantLevel(formatlevel.Release03)
 	w.mustClose(w.open("a"))
-	wantLevel(formatlevel.Release06)
+	wantLevel(formatlevel.Release07)
 }

@@ -25,7 +25,6 @@ import (
 	"github.com/strandline/strandline/localtier/internal/ackrecord"
 	"github.com/strandline/strandline/localtier/internal/marks"
 	"github.com/strandline/strandline/localtier/internal/mirroring"
-	"github.com/strandline/strandline/localtier/internal/olddeletes"
 	"github.com/strandline/strandline/localtier/internal/producers"
 	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/localtier/wal"
@@ -76,7 +75,6 @@ type shardLog struct {
 
 	// The parts that own the rest of its state; see assemble.
 	partitions *partitions.Shard
-	deletes    *olddeletes.Deletes
 	sealer     *sealing.Sealer
 	producers  *producers.Window
 	localMark  *marks.Local
@@ -206,17 +204,18 @@ func (s *shardLog) own(ctx context.Context) error {
 	if err := s.take(ctx); err != nil {
 		return errors.Join(s.opening("acquire the chain", err), s.closeLog())
 	}
-	adopted, err := s.deletes.Adopt(ctx, olddeletes.Start{Previous: s.seen, AckAfterLease: s.cfg.AckAfterLease})
+	pending, err := cutForcedDeletes(ctx, s)
 	if err != nil {
 		return errors.Join(s.opening("check for forced deletes", err), s.closeLog())
 	}
 	s.serve()
-	if err := s.deletes.ServeAdopted(ctx, adopted); err != nil {
-		failed := &ShardError{Chain: s.chain, Dir: s.dir, Doing: "complete a forced delete", Err: err, Next: "check the bucket and the catalog, and start again"}
-		return errors.Join(failed, s.giveBack(ctx))
+	if pending {
+		if err := applyForcedDeletes(ctx, s); err != nil {
+			failed := &ShardError{Chain: s.chain, Dir: s.dir, Doing: "complete a forced delete", Err: err, Next: "check the bucket and the catalog, and start again"}
+			return errors.Join(failed, s.giveBack(ctx))
+		}
 	}
 	s.evictCleaned(ctx)
-	s.visible.awaitInheritedRows(ctx)
 	return nil
 }
 
@@ -300,7 +299,7 @@ func (s *shardLog) serve() {
 	s.boundSpares()
 	s.aliases.begin(s.wal.State().Next)
 	s.producers.Begin()
-	for _, loop := range []func(context.Context){s.publishLoop, s.copyLoop, s.renewLoop, s.housekeepLoop, s.sealer.Run, s.deletes.Run} {
+	for _, loop := range []func(context.Context){s.publishLoop, s.copyLoop, s.renewLoop, s.housekeepLoop, s.sealer.Run} {
 		s.running.Go(func() { loop(ctx) })
 	}
 	s.running.Go(func() { s.producers.Run(wakeup.Of(ctx).Start(ctx, "window")) })

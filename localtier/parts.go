@@ -4,7 +4,6 @@ import (
 	"github.com/strandline/strandline/localtier/internal/ackrecord"
 	"github.com/strandline/strandline/localtier/internal/marks"
 	"github.com/strandline/strandline/localtier/internal/mirroring"
-	"github.com/strandline/strandline/localtier/internal/olddeletes"
 	"github.com/strandline/strandline/localtier/internal/producers"
 	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
@@ -29,7 +28,6 @@ func (s *shardLog) assemble(o Options) {
 	env, view, shared := s.newEnv(), shardView{s}, s.limits
 	s.partitions = s.newPartitions()
 	s.index.budget, s.index.shard = s.limits.indexes, s.chain.Shard
-	s.deletes = olddeletes.New(env, view)
 	s.sealer = sealing.New(env, view, sealing.Options{
 		Window: s.cfg.SharedWindow, DefaultWindow: DefaultSharedWindow, RetryPause: stallPause, Pacing: s.cfg.pacing,
 		RefLimits: s.cfg.RefLimits, Budget: shared.seals, MirrorLimited: shared.mirror.Limited,

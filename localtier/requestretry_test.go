@@ -82,7 +82,7 @@ func wantRefused(t *testing.T, w *Writer, appends []StreamAppend, want error) {
 	}
 }
 
-// shareEntries overflows the recent table, until the writer has read the format level.
+// shareEntries overflows the recent table, until the writer shares entries.
 func shareEntries(t *testing.T, w *Writer) {
 	t.Helper()
 	for n := 0; !w.shard(0).producers.SharesEntries(); n++ {
@@ -169,7 +169,7 @@ func TestConcurrentAttemptsOfARequestAreStoredOnce(t *testing.T) {
 	})
 }
 
-func TestRequestSharesNoEntryBeforeTheUpgrade(t *testing.T) {
+func TestRequestSharesAnEntryOnceTheRecentTableIsFull(t *testing.T) {
 	t.Parallel()
 	withFleet(t, 1, func(f *fleet) {
 		streams := names("s", 10)
@@ -178,18 +178,16 @@ func TestRequestSharesNoEntryBeforeTheUpgrade(t *testing.T) {
 			_, known, _ := w.shard(0).carried.producer(namespace.Request("", key))
 			return known
 		}
-		appendsOnce(f.T, w.Writer, 0, 10, AckShared)
-		time.Sleep(time.Minute)
 		before, after := newSentRequest(f.T, "before", AckShared), newSentRequest(f.T, "after", AckShared)
-		before.send(w.Writer, streams[:5]...)
+		before.send(w.Writer, streams[:2]...)
 		if shares("before") {
-			f.Error("a request shares an entry, which release 0.6.0 would not find")
+			f.Error("a request shares an entry although the table has space")
 		}
-		noError(f.T, formatlevel.Upgrade(f.Context(), f.cat))
+		appendsOnce(f.T, w.Writer, 0, 10, AckShared)
 		time.Sleep(time.Minute)
 		after.send(w.Writer, streams...)
 		if !shares("after") {
-			f.Error("the running writer has not noticed the upgrade")
+			f.Error("a request takes an entry per stream although the table is full")
 		}
 		before.sendInEveryForm(w.Writer, streams)
 	})
@@ -242,7 +240,7 @@ func TestSalvageAndRetryOfARequestStoreItOnce(t *testing.T) {
 					a.kill()
 					time.Sleep(fleetLease)
 					b := f.start("b", smallWindow(producerwindow.Limits{}))
-					time.Sleep(5 * time.Second) // it restores its window, and reads the format level
+					time.Sleep(5 * time.Second) // it restores its window
 					retry := sync.OnceFunc(func() {
 						size := len(streams)
 						if singly {

@@ -16,7 +16,6 @@ func (v shardView) Refusal() error                      { return v.s.refusal() }
 func (v shardView) StoppedBy() error                    { return v.s.stoppedBy() }
 func (v shardView) LowOnDisk() bool                     { return v.s.pressed() }
 func (v shardView) NoteFailure(doing string, err error) { v.s.note(doing, err) }
-func (v shardView) Flush(ctx context.Context) error     { return v.s.flush(ctx) }
 
 func (v shardView) Roll(ctx context.Context, id segment.ID) (bool, error) { return v.s.roll(ctx, id) }
 
@@ -28,10 +27,6 @@ func (v shardView) QueueChanged() <-chan struct{} {
 		return nil
 	}
 	return p.changed
-}
-
-func (v shardView) StreamEnds(ctx context.Context, from segment.Seq) (map[string]segment.Seq, error) {
-	return v.s.streamEnds(ctx, from)
 }
 
 func (v shardView) Ending() bool { return v.s.progress.refusal() != nil }

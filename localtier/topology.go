@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -44,7 +45,7 @@ func CloseChain(ctx context.Context, o Options, shard segment.Shard) (catalog.Ch
 		err = s.localMark.ReportStranded(ctx)
 	}
 	if err == nil {
-		err = s.deletes.FinishClosed(ctx)
+		err = formatlevel.ApplyForcedDeletes(ctx, s.catalog, s.witness, &formatlevel.Owner{Chain: s.chain, Term: s.term})
 	}
 	if err != nil {
 		return row, &ShardError{Chain: s.chain, Dir: "", Doing: "close the chain", Err: err}

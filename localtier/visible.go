@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/localtier/internal/marks"
 	"github.com/strandline/strandline/localtier/internal/mirroring"
@@ -62,21 +61,6 @@ func (v *visibility) revealInheritedLocalRows() {
 		_, next := v.index.span()
 		v.index.reveal(next)
 	}
-}
-
-// inheritedWait is time for one upload, and short enough that a writer still starts during an outage.
-const inheritedWait = 2 * time.Second
-
-// awaitInheritedRows delays a shard's start until the hidden rows of its last run are shared.
-// Releases before 0.3.0 stored no mark, so such rows may have been acknowledged.
-//
-// BUG: If the upload takes longer, reads omit the local rows of those releases until it finishes.
-func (v *visibility) awaitInheritedRows(ctx context.Context) {
-	_, next := v.index.span()
-	if v.next() >= next {
-		return
-	}
-	_ = latency.Within(ctx, inheritedWait, func(ctx context.Context) error { return v.await(ctx, next-1) }) // the publisher reports failures
 }
 
 // await returns once a row is visible, or the shard can no longer be read.

@@ -113,8 +113,9 @@ func TestRestartServesLocalRowsWithoutAMark(t *testing.T) {
 		abandon(t, w)
 		_, err = x.cat.UpdateState(ctx, holder.Unmark())
 		noError(t, err)
+		noError(t, AssumeLocalRows(disk, w.opts.Dir))
 
-		w, err = x.open(ctx, disk, func() { time.Sleep(50 * time.Millisecond) })
+		w, err = x.open(ctx, disk, func() { time.Sleep(5 * time.Second) })
 		noError(t, err)
 		defer abandon(t, w)
 		wantVisible(t, w, "s", 1)

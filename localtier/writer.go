@@ -97,7 +97,7 @@ func Open(ctx context.Context, o Options) (*Writer, error) {
 func (w *Writer) serve(opening context.Context, shared *limits) {
 	ctx, end := context.WithCancel(w.opts.task.Start(context.Background(), "writer"))
 	w.end, w.limits = end, shared
-	for _, loop := range []func(context.Context){w.retainLoop, w.watchLoop, w.evictLoop, w.witnessLoop, w.oldDeletesLoop, w.mirrorLoop, w.staticBeatLoop} {
+	for _, loop := range []func(context.Context){w.retainLoop, w.watchLoop, w.evictLoop, w.witnessLoop, w.mirrorLoop, w.staticBeatLoop} {
 		w.running.Go(func() { loop(ctx) })
 	}
 	// After a rebuild, the operator salvages as soon as the writer is ready. After a reshard,

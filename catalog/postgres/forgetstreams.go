@@ -46,7 +46,7 @@ func (d *DB) ForgetStreams(ctx context.Context, b catalog.ForgetBatch) (removed 
 }
 
 // markCurrent takes a lock for each version that excludes older releases, but not this one.
-const markCurrent = "SELECT pg_try_advisory_lock_shared(1398035020, 1001), pg_try_advisory_lock_shared(1398035020, 1002), pg_try_advisory_lock_shared(1398035020, 1003), pg_try_advisory_lock_shared(1398035020, 1004), pg_try_advisory_lock_shared(1398035020, 1005)"
+const markCurrent = "SELECT pg_try_advisory_lock_shared(1398035020, 1001), pg_try_advisory_lock_shared(1398035020, 1002), pg_try_advisory_lock_shared(1398035020, 1003), pg_try_advisory_lock_shared(1398035020, 1004), pg_try_advisory_lock_shared(1398035020, 1005), pg_try_advisory_lock_shared(1398035020, 1006)"
 
 // olderSessions finds the sessions of strandline without a version's lock, except those that are still
 // connecting. One that is overlooked, for example on a standby, is refused like one that starts later.
@@ -59,10 +59,10 @@ func (t *tx) excludeOlder(b catalog.ForgetBatch) error {
 	var version int
 	var release string
 	switch {
+	case b.Exclude07:
+		version, release = after07Version, "0.7.0"
 	case b.Exclude06:
 		version, release = after06Version, "0.6.0"
-	case b.Exclude05:
-		version, release = after05Version, "0.5.0"
 	default:
 		return nil
 	}

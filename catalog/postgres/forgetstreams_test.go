@@ -15,13 +15,13 @@ import (
 
 func TestALevelExcludesOlderReleases(t *testing.T) {
 	t.Parallel()
-	t.Run("0.5.0", func(t *testing.T) {
-		const login = "SELECT pg_advisory_lock_shared(1398035020, n) FROM generate_series(1001, 1003) n"
-		testExcludes(t, login, catalog.ForgetBatch{Exclude05: true}, after05Version)
-	})
 	t.Run("0.6.0", func(t *testing.T) {
 		const login = "SELECT pg_advisory_lock_shared(1398035020, n) FROM generate_series(1001, 1004) n"
-		testExcludes(t, login, catalog.ForgetBatch{Exclude05: true, Exclude06: true}, after06Version)
+		testExcludes(t, login, catalog.ForgetBatch{Exclude06: true}, after06Version)
+	})
+	t.Run("0.7.0", func(t *testing.T) {
+		const login = "SELECT pg_advisory_lock_shared(1398035020, n) FROM generate_series(1001, 1005) n"
+		testExcludes(t, login, catalog.ForgetBatch{Exclude06: true, Exclude07: true}, after07Version)
 	})
 }
 

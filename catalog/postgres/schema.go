@@ -37,14 +37,14 @@ const (
 	// no migration, and no later migration may take its number.
 	mirrorVersion = 2
 	// forgetVersion is the first of the versions that are recorded in addition, to keep older releases
-	// out. It and the next two are the format levels 0.3.0 to 0.5.0. This build's checks leave them all out.
+	// out. It and the next three are the format levels 0.3.0 to 0.6.0. This build's checks leave them all out.
 	forgetVersion = 1001
-	// after05Version likewise keeps release 0.5.0 out.
-	after05Version = 1004
 	// after06Version likewise keeps release 0.6.0 out.
 	after06Version = 1005
+	// after07Version likewise keeps release 0.7.0 out.
+	after07Version = 1006
 	// applied selects the rows of goose_db_version that make up the version.
-	applied = "is_applied AND version_id NOT IN (1001, 1002, 1003, 1004, 1005)"
+	applied = "is_applied AND version_id NOT IN (1001, 1002, 1003, 1004, 1005, 1006)"
 )
 
 // migrate brings the schema up to the last of these migrations. It connects by itself:
@@ -92,7 +92,7 @@ func migrateOn(ctx context.Context, db, patient *sql.DB, schema string, from fs.
 	switch {
 	case err != nil:
 		return err
-	case have > max(want, mirrorVersion) && (have < forgetVersion || have > after06Version):
+	case have > max(want, mirrorVersion) && (have < forgetVersion || have > after07Version):
 		return newer(schema, have)
 	case have >= want:
 		return nil // no lock is taken at an ordinary start

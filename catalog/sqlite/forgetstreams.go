@@ -57,10 +57,10 @@ func (d *DB) ForgetStreams(ctx context.Context, b catalog.ForgetBatch) (removed 
 func (t *tx) excludeOlder(b catalog.ForgetBatch) error {
 	var want int
 	switch {
+	case b.Exclude07:
+		want = after07Version
 	case b.Exclude06:
 		want = after06Version
-	case b.Exclude05:
-		want = after05Version
 	default:
 		return nil
 	}

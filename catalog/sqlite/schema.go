@@ -22,9 +22,12 @@ const after05Version = 4000 + schemaVersion
 // after06Version likewise keeps release 0.6.0 out.
 const after06Version = 5000 + schemaVersion
 
+// after07Version likewise keeps release 0.7.0 out.
+const after07Version = 6000 + schemaVersion
+
 // isFormatLevel reports whether a user_version only keeps older releases out.
 func isFormatLevel(v int) bool {
-	return v == forgetVersion || v == after03Version || v == after04Version || v == after05Version || v == after06Version
+	return v == forgetVersion || v == after03Version || v == after04Version || v == after05Version || v == after06Version || v == after07Version
 }
 
 // Times are Unix nanoseconds, 0 for none; UUIDs are 16 bytes; digests and sums are

@@ -60,9 +60,14 @@ func TestReleasedBackups(t *testing.T) {
 					t.Run(name, func(t *testing.T) {
 						t.Parallel()
 						d := openArchive(t, path, engine)
+						d.checkLevel(t, release)
 						check(d, t)
 						d.checkConsistent(t)
-						d.checkLevel(t, release)
+						if onlyReads := name == "snapshots" || name == "exports"; onlyReads {
+							d.checkLevel(t, release)
+						} else {
+							d.checkLevel(t, firstWithErasures)
+						}
 					})
 				}
 			})

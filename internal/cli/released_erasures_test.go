@@ -210,7 +210,7 @@ func (d *dataSet) restoreErasures(t *testing.T) {
 	cli(t, "", restored.args("cat", ordersStream)...).wantOut(t, remainingOrders)
 	got := restored.receipts(t)
 	for reference, released := range d.Erasures.Receipts {
-		released.State = got[reference].State // the auditor must check the new bucket
+		released.State = got[reference].State // one that was completed just before the snapshot is pending again
 		if got[reference] != released {
 			t.Errorf("restored the receipt %+v, released %+v", got[reference], released)
 		}

@@ -94,7 +94,7 @@ func TestReleasedLedger(t *testing.T) {
 						d := openArchive(t, path, engine)
 						check(d, t)
 						d.checkConsistent(t)
-						d.checkLevel(t, migratedLevel(release))
+						d.checkLevel(t, firstWithErasures)
 					})
 				}
 			})

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -41,20 +42,12 @@ func TestReleasedDataSurvivesACrashInItsMigration(t *testing.T) {
 				for crashAndRecover(t, release, engine, writes) {
 					writes++
 				}
-				if needed := release != migratedLevel(release); needed != (writes > 0) {
+				if needed := release != firstWithErasures; needed != (writes > 0) {
 					t.Errorf("the migration made %d writes", writes)
 				}
 			})
 		}
 	}
-}
-
-// migratedLevel names the release whose level a release's data has after a writable open.
-func migratedLevel(release string) string {
-	if release == firstWithErasures {
-		return release
-	}
-	return firstWithBackups
 }
 
 // crashAndRecover reports whether the migration needed more than so many writes.
@@ -64,7 +57,7 @@ func crashAndRecover(t *testing.T, release, engine string, writes int) (crashed 
 		crashed = d.migrateUntilCrash(t, writes)
 		level, version := d.formatLevel(t), d.schemaVersion(t)
 		if level >= formatlevel.Oldest {
-			d.checkLevel(t, migratedLevel(release)) // older releases are excluded before anything relies on that
+			d.checkLevel(t, firstWithErasures) // older releases are excluded before anything relies on that
 		}
 
 		published := d.Published
@@ -79,7 +72,7 @@ func crashAndRecover(t *testing.T, release, engine string, writes int) (crashed 
 		n, err := node.Open(t.Context(), d.nodeConfig(), node.ModeWrite)
 		stopOnError(t, err)
 		stopOnError(t, n.Close())
-		d.checkLevel(t, migratedLevel(release))
+		d.checkLevel(t, firstWithErasures)
 		// The first release has no journal, and only an auditor may start one.
 		if got, want := d.journalHasLevel(t), release != firstRelease; got != want {
 			t.Errorf("the journal has the level: %t", got)
@@ -124,7 +117,7 @@ func (d *dataSet) migrateUntilCrash(t *testing.T, writes int) (crashed bool) {
 	return crashed
 }
 
-// journalHasLevel reports whether a rebuild would find level 0.6.0, and that of an older release would fail.
+// journalHasLevel reports whether a rebuild would find level 0.7.0, and that of an older release would fail.
 func (d *dataSet) journalHasLevel(t *testing.T) bool {
 	t.Helper()
 	files, err := filepath.Glob(d.bucketFile(segment.JournalPrefix + "[0-9a-f]*"))
@@ -137,8 +130,8 @@ func (d *dataSet) journalHasLevel(t *testing.T) bool {
 			stopOnError(t, err)
 			record, err := journal.Decode(body)
 			stopOnError(t, err)
-			hasLevel := slices.ContainsFunc(record.State, func(s journal.State) bool { return string(s.Key) == statetable.RebuildAfter05 })
-			found = found || hasLevel && record.Version >= 5
+			hasLevel := slices.ContainsFunc(record.State, func(s journal.State) bool { return string(s.Key) == statetable.RebuildAfter06 })
+			found = found || hasLevel && record.Version == 6
 		}
 		pending, err := catalog.AllState(t.Context(), n.Direct, statetable.Journal+"pending/")
 		if err != nil || len(pending) > 0 {
@@ -148,8 +141,8 @@ func (d *dataSet) journalHasLevel(t *testing.T) bool {
 	return found
 }
 
-// connectAs05 opens a session that has the locks of release 0.5.0, and is no longer connecting.
-func (d *dataSet) connectAs05(t *testing.T) *pgx.Conn {
+// connectAs06 opens a session that has the locks of release 0.6.0, and is no longer connecting.
+func (d *dataSet) connectAs06(t *testing.T) *pgx.Conn {
 	t.Helper()
 	config, err := pgx.ParseConfig(d.catalog)
 	stopOnError(t, err)
@@ -157,7 +150,7 @@ func (d *dataSet) connectAs05(t *testing.T) *pgx.Conn {
 	conn, err := pgx.ConnectConfig(t.Context(), config)
 	stopOnError(t, err)
 	t.Cleanup(func() { _ = conn.Close(context.Background()) })
-	_, err = conn.Exec(t.Context(), "SELECT pg_advisory_lock_shared(1398035020, n) FROM generate_series(1001, 1003) n; SELECT pg_sleep(1.1)")
+	_, err = conn.Exec(t.Context(), "SELECT pg_advisory_lock_shared(1398035020, n) FROM generate_series(1001, 1004) n; SELECT pg_sleep(1.1)")
 	stopOnError(t, err)
 	return conn
 }
@@ -166,22 +159,22 @@ func TestAnOlderProcessPreventsTheMigration(t *testing.T) {
 	t.Parallel()
 	t.Run("until it stops", func(t *testing.T) {
 		t.Parallel()
-		d := openRelease(t, firstWithImports, "postgres")
-		older := d.connectAs05(t)
-		cli(t, "", d.settleArgs()...).want(t, exitFailed, "0.5.0", "docs/guides/upgrading.md")
+		d := openRelease(t, firstWithBackups, "postgres")
+		older := d.connectAs06(t)
+		cli(t, "", d.settleArgs()...).want(t, exitFailed, "0.6.0", "docs/guides/upgrading.md")
 		cli(t, "", d.args("cat", "large", "--published")...).want(t, exitOK)
-		d.checkLevel(t, firstWithImports)
+		d.checkLevel(t, firstWithBackups)
 
 		stopOnError(t, older.Close(t.Context()))
 		cli(t, "", d.settleArgs()...).want(t, exitOK)
-		d.checkLevel(t, firstWithBackups)
+		d.checkLevel(t, firstWithErasures)
 	})
 	t.Run("unless it is forced", func(t *testing.T) {
 		t.Parallel()
-		d := openRelease(t, firstWithImports, "postgres")
-		d.connectAs05(t)
-		cli(t, "", d.args("upgrade", "--yes")...).want(t, exitFailed, "0.5.0")
-		d.checkLevel(t, firstWithImports)
+		d := openRelease(t, firstWithBackups, "postgres")
+		d.connectAs06(t)
+		cli(t, "", d.args("upgrade", "--yes")...).want(t, exitFailed, "0.6.0")
+		d.checkLevel(t, firstWithBackups)
 		cli(t, "", d.args("upgrade", "--yes", "--force")...).want(t, exitOK)
 		if level := d.formatLevel(t); level != formatlevel.Newest {
 			t.Errorf("format level %d", level)
@@ -190,9 +183,9 @@ func TestAnOlderProcessPreventsTheMigration(t *testing.T) {
 	t.Run("but not a new deployment in its database", func(t *testing.T) {
 		t.Parallel()
 		d := newDataSet(t, "postgres")
-		d.connectAs05(t)
+		d.connectAs06(t)
 		cli(t, "", d.args("topology", "set", "--shards", "1")...).want(t, exitOK)
-		d.checkLevel(t, firstWithBackups)
+		d.checkLevel(t, firstWithErasures)
 	})
 }
 
@@ -210,28 +203,34 @@ func TestAStaleCatalogIsNotMigrated(t *testing.T) {
 	}
 }
 
-// TestRollingUpgradeOfAnOldDeployment migrates a deployment of 0.3.0 while a writer of 0.6.0 serves it.
+// TestRollingUpgradeOfAnOldDeployment migrates a deployment of 0.3.0 while a writer of 0.7.0 serves it at level 0.6.0.
 func TestRollingUpgradeOfAnOldDeployment(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs a released binary")
 	}
 	t.Parallel()
-	released := releasedProgram(t, firstWithBackups)
+	released := releasedProgram(t, firstWithErasures)
 	for _, engine := range []string{"sqlite", "postgres"} {
 		t.Run(engine, func(t *testing.T) {
 			t.Parallel()
 			d := openRelease(t, firstWithTopics, engine)
 			w := startProcess(t, released, with(d.writerArgs(filepath.Join(d.dir, "writer")), "--shards", "auto", "--http", freeAddress(t))...)
 			waitForShards(t, w.url, 2)
-			cli(t, "before\n", "append", "rolled", "--ack", "shared", "--server", w.url).want(t, exitOK)
-			cli(t, "", with(d.settleArgs(), keepDeletedRows...)...).want(t, exitOK)
 			d.checkLevel(t, firstWithBackups)
+			keyed := recordedCall{Method: "POST", Path: "/v1/rows?ack=shared", Header: http.Header{"Idempotency-Key": {"once"}}}
+			keyed.Body = `{"stream":"rolled","rows":1}` + "\nbefore\n" + `{"stream":"other","rows":1}` + "\nrow\n"
+			keyed.send(t, w.url)
+			cli(t, "", with(d.settleArgs(), keepDeletedRows...)...).want(t, exitOK)
+			d.checkLevel(t, firstWithErasures)
+			if retry := keyed.send(t, w.url); retry.Status != http.StatusOK {
+				t.Errorf("a retry across the migration: %+v", retry)
+			}
 			cli(t, "after\n", "append", "rolled", "--ack", "shared", "--server", w.url).want(t, exitOK)
 			stopOnError(t, w.end(syscall.SIGTERM))
 
 			d.useEmptyCatalog(t)
 			runProgram(t, released, d.args("rebuild", "--yes", "--assume-stopped")...)
-			d.checkLevel(t, firstWithBackups)
+			d.checkLevel(t, firstWithErasures)
 			cli(t, "", d.args("cat", "rolled")...).wantOut(t, "before after")
 		})
 	}

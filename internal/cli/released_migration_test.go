@@ -57,7 +57,7 @@ func TestReleasedMigration(t *testing.T) {
 						check(d, t)
 						d.checkUsers(t)
 						d.checkConsistent(t)
-						d.checkLevel(t, migratedLevel(release))
+						d.checkLevel(t, firstWithErasures)
 					})
 				}
 			})

@@ -39,7 +39,7 @@ func TestRollingUpgrade(t *testing.T) {
 			u.check("released-writers", current)
 			u.replace(0, syscall.SIGTERM, current)
 			if engine == "postgres" { // SQLite does not show the release of a process
-				cli(t, "", u.args("upgrade", "--yes")...).want(t, exitFailed, "stays at 0.6.0")
+				cli(t, "", u.args("upgrade", "--yes")...).want(t, exitFailed, "stays at 0.7.0")
 			}
 			u.check("one-upgraded", released)
 			u.replace(1, syscall.SIGTERM, released)

@@ -20,15 +20,11 @@ import (
 // upgradeEffects leaves out what the deployment already has.
 func upgradeEffects(level formatlevel.Level, acks acklevel.Change) string {
 	text := "The upgrade has these effects:\n"
-	if level < formatlevel.Oldest {
+	if level < formatlevel.Release06 {
 		text += "  - Kafka batches are stored and fetched as their producer compressed them, so consumers need that codec.\n"
 	}
-	if level < formatlevel.Release07 {
-		text += "  - A request to many streams takes one entry of each shard's producer window, instead of one per stream.\n"
-		text += "  - Prefix cursors (consume --prefix) and idle rules (retention set --idle) can be used.\n"
-	}
 	if level < formatlevel.Newest {
-		text += "  - Versions up to 0.6.0 can never use this deployment again. First upgrade all processes, and all programs that read the bucket.\n"
+		text += "  - Versions up to 0.7.0 can never use this deployment again. First upgrade all processes, and all programs that read the bucket.\n"
 	}
 	if acks.EnablesMirror() {
 		text += "  - Writers copy rows to PostgreSQL before they acknowledge them. To avoid that, first run: strandline mirror disable\n"
@@ -53,7 +49,7 @@ func (a *configureCommands) upgradeCommand() *cobra.Command {
 		Use:   "upgrade",
 		Short: "Give an older deployment the newest format level and defaults",
 		Long: "With PostgreSQL, the minimum acknowledgement becomes mirrored, unless you have chosen a minimum or disabled mirroring. " +
-			"A request to many streams takes one entry of the producer window. Versions up to 0.6.0 can no longer use the deployment.\n\n" +
+			"Versions up to 0.7.0 can no longer use the deployment.\n\n" +
 			"Run it once, after all processes and all programs that read the bucket have this version. It rewrites no data and needs no restart. The format level cannot be lowered again. " +
 			"A deployment that this version created does not need it.",
 		Args: cobra.NoArgs,
@@ -145,7 +141,7 @@ func upgradeFormat(ctx context.Context, t *tier, older formatlevel.OlderProcesse
 		return t.Catalog.Audit(ctx, "upgrade", "format level", "raised, so older releases refuse the deployment")
 	})
 	if errors.Is(err, forgotten.ErrOlderProcess) {
-		return fmt.Errorf("the format level stays at 0.6.0: %w", err)
+		return fmt.Errorf("the format level stays at 0.7.0: %w", err)
 	}
 	return err
 }

@@ -35,7 +35,7 @@ func TestReleasedDataKeepsCompressionAfterTheMigration(t *testing.T) {
 	eventually(t, "a batch keeps its compression", compressed)
 	before := d.formatLevel(t)
 	cli(t, "", d.args("upgrade", "--yes")...).want(t, exitOK, "Upgraded")
-	if after := d.formatLevel(t); before != formatlevel.Release06 || after != formatlevel.Newest {
+	if after := d.formatLevel(t); before != formatlevel.Oldest || after != formatlevel.Newest {
 		t.Errorf("format level %d before the upgrade, and %d after it", before, after)
 	}
 	cli(t, "", d.args("upgrade", "--json")...).want(t, exitOK, `"upgraded": true`, `"changed": false`)

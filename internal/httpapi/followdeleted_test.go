@@ -9,7 +9,6 @@ import (
 	"time"
 
 	sdk "github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 )
 
 // The new stream is uploaded at once, so that the catalog no longer shows the delete.
@@ -74,8 +73,6 @@ func TestIdleRuleRoutes(t *testing.T) {
 	t.Parallel()
 	a, _ := newPeerPair(t)
 	const put = "PUT /v1/retention?prefix=wf/"
-	a.expect(put+"&idle=7d", "", http.StatusBadRequest, "strandline upgrade")
-	a.site.must(formatlevel.ForceUpgrade(t.Context(), a.site.cat))
 	a.expect(put+"&idle=7d&age=1d", "", http.StatusBadRequest, "not both")
 	a.expect(put+"&idle=forever", "", http.StatusBadRequest, "idle=")
 	a.expect(put+"&idle=168h", "", http.StatusOK, `{"prefix":"wf/","idle":"7d"}`)

@@ -10,7 +10,6 @@ import (
 
 	sdk "github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/streams/producerwindow"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -20,7 +19,6 @@ import (
 func newSmallWindowPair(t *testing.T, entries int) (a, b *peer) {
 	s := newSite(t, 2)
 	s.must(s.writer.Close(t.Context()))
-	s.must(formatlevel.Upgrade(t.Context(), s.cat.Catalog))
 	s.window = producerwindow.Limits{Recent: 2, Native: entries}
 	a, b = s.newPeer(0), s.newPeer(1)
 	for shard, p := range []*peer{a, b} {
@@ -29,7 +27,7 @@ func newSmallWindowPair(t *testing.T, entries int) (a, b *peer) {
 			_, err := p.writer.AppendWith(t.Context(), stream, oneRow(), localtier.AppendOptions{Producer: localtier.Producer{ID: fmt.Sprint(n), Sequence: 1}, Ack: localtier.AckShared})
 			s.must(err)
 		}
-		// The writer reads the format level before it saves its first checkpoint.
+		// The writer shares entries before it saves its first checkpoint.
 		for chain := (segment.Chain{Epoch: 1, Shard: segment.Shard(shard)}); ; time.Sleep(sitePoll) {
 			_, err := p.writer.AppendWith(t.Context(), stream, oneRow(), localtier.AppendOptions{Producer: localtier.Producer{ID: "2", Sequence: 1}, Ack: localtier.AckShared})
 			s.must(err)

@@ -23,7 +23,7 @@ func (n *Node) migrate(ctx context.Context) error {
 		return err
 	}
 	if isNew := len(epochs) == 0; !isNew {
-		n.Logger.Warn("migrated the deployment to format level 0.6.0; releases up to 0.5.0 can no longer open it")
+		n.Logger.Warn("migrated the deployment to format level 0.7.0; releases up to 0.6.0 can no longer open it")
 	}
 	return nil
 }

@@ -7,7 +7,7 @@
 //	a new deployment        Initialize   the newest level
 //	a writable open         Migrate      at least Oldest
 //	strandline upgrade      Upgrade      the newest level
-//	a rebuild               Restore      the level that the deployment had, and then Migrate
+//	a rebuild               Restore      the level that the deployment had, and at least Oldest
 //
 // Code that writes can therefore assume Oldest. A feature that needs a later level calls Read, because
 // the previous release may run until strandline upgrade. Read-only opens accept every level.

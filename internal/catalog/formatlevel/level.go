@@ -21,6 +21,7 @@ const (
 	Release05
 	Release06
 	Release07
+	Release08
 
 	Newest = Level(len(keys) - 1)
 )
@@ -31,16 +32,12 @@ var keys = [...]string{
 	Release05: statetable.RebuildAfter04,
 	Release06: statetable.RebuildAfter05,
 	Release07: statetable.RebuildAfter06,
+	Release08: statetable.RebuildAfter07,
 }
 
 // Read returns the highest level that the catalog has a record of.
-func Read(ctx context.Context, cat catalog.Catalog) (Level, error) {
-	return ReadState(ctx, cat)
-}
-
-// ReadState is Read for a caller that has only the state records.
-func ReadState(ctx context.Context, state catalog.StateStore) (Level, error) {
-	found, err := statetable.GetStates(ctx, state, keys[Release04:])
+func Read(ctx context.Context, cat catalog.StateStore) (Level, error) {
+	found, err := statetable.GetStates(ctx, cat, keys[Release04:])
 	if err != nil {
 		return Release03, err
 	}
@@ -54,7 +51,10 @@ func ReadState(ctx context.Context, state catalog.StateStore) (Level, error) {
 
 // Of returns the level that a journal's state records require.
 func Of(state map[string][]byte) Level {
-	if _, ok := state[statetable.RebuildAfter06]; ok || hasIdleRule(state) || hasErasure(state) {
+	if _, ok := state[statetable.RebuildAfter07]; ok {
+		return Release08
+	}
+	if _, ok := state[statetable.RebuildAfter06]; ok {
 		return Release07
 	}
 	if _, ok := state[statetable.RebuildAfter05]; ok {
@@ -89,22 +89,6 @@ func hasImport(state map[string][]byte) bool {
 			Import json.RawMessage `json:"import"`
 		}
 		if strings.HasPrefix(key, topic.TopicKeys) && json.Unmarshal(value, &record) == nil && record.Import != nil {
-			return true
-		}
-	}
-	return false
-}
-
-// hasIdleRule reports whether the retention rules need Release07. They can reach the journal before its record.
-func hasIdleRule(state map[string][]byte) bool {
-	var rules catalog.PrefixRules
-	return json.Unmarshal(state[catalog.PrefixRulesKey], &rules) == nil && rules.HasIdle()
-}
-
-// hasErasure reports whether there is an erasure or a receipt. It can reach the journal before the record of Release07.
-func hasErasure(state map[string][]byte) bool {
-	for key := range state {
-		if strings.HasPrefix(key, statetable.Erasure) {
 			return true
 		}
 	}

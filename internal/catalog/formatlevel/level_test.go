@@ -34,7 +34,7 @@ func TestARebuildMigratesAndOnlyAnUpgradeRaisesFurther(t *testing.T) {
 		x.CreatedBy03()
 		x.Rebuild(false)
 		sitetest.Must(x.Node(nil).Bootstrap(t.Context(), 0))(t)
-		wantLevel(t, x.Cat, formatlevel.Release06)
+		wantLevel(t, x.Cat, formatlevel.Release07)
 
 		x.Must(formatlevel.Upgrade(t.Context(), x.Node(nil).Catalog))
 		wantLevel(t, x.Cat, formatlevel.Newest)
@@ -72,6 +72,7 @@ func TestARebuildInfersTheLevelFromTheRecords(t *testing.T) {
 	commits := topic.CommitKey("group", "topic")
 	page := topic.CommitPageKey(commits, 0)
 	for key, want := range map[string]formatlevel.Level{
+		statetable.RebuildAfter07: formatlevel.Release08,
 		statetable.RebuildAfter06: formatlevel.Release07,
 		statetable.RebuildAfter05: formatlevel.Release06,
 		statetable.RebuildAfter04: formatlevel.Release05,
@@ -79,7 +80,7 @@ func TestARebuildInfersTheLevelFromTheRecords(t *testing.T) {
 		statetable.RebuildMinAck:  formatlevel.Release04,
 		page:                      formatlevel.Release04,
 		commits:                   formatlevel.Release03,
-		statetable.RebuildPacked:  formatlevel.Release03,
+		"rebuild/packed":          formatlevel.Release03,
 	} {
 		cat := &withOlderProcess{Catalog: memory.New(memory.Options{})}
 		state := map[string][]byte{key: []byte("value")}
@@ -87,7 +88,7 @@ func TestARebuildInfersTheLevelFromTheRecords(t *testing.T) {
 			t.Errorf("%s: level %d, want %d", key, got, want)
 		}
 		err := formatlevel.Restore(t.Context(), cat, state)
-		if err != nil || cat.schema.Exclude05 != (want >= formatlevel.Release06) || cat.schema.Exclude06 != (want >= formatlevel.Release07) {
+		if err != nil || cat.schema.Exclude06 != (want >= formatlevel.Release07) || cat.schema.Exclude07 != (want >= formatlevel.Release08) {
 			t.Errorf("%s: the schema was set with %+v: %v", key, cat.schema, err)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // Oldest is the lowest level at which this version writes.
-const Oldest = Release06
+const Oldest = Release07
 
 // OlderProcesses says what happens if a process of an excluded release is seen on the catalog.
 // One that is not seen is always fenced: its next transaction fails.
@@ -36,16 +36,29 @@ const (
 	excludePause = time.Second
 )
 
-// Migrate raises a deployment below Oldest to that level. Everything that opens a deployment for
-// writing calls it before its first write. After an error or a crash, the next call completes it.
-// A deployment that needs nothing costs two queries, and no bucket request.
+// Migrate raises a deployment below Oldest to that level, and applies its pending forced deletes.
+// Everything that opens a deployment for writing calls it before its first write. After an error or a
+// crash, the next call completes it. A deployment that needs nothing costs three queries, and no bucket request.
 func Migrate(ctx context.Context, cat catalog.Catalog, classes objstore.Classes, older OlderProcesses) error {
-	err := migrate(ctx, cat, classes, older)
+	if err := explain(migrate(ctx, cat, classes, older)); err != nil {
+		return err
+	}
+	// Release 0.7.0 raised the level without this step, so the level does not show that it is done.
+	return ApplyForcedDeletes(ctx, journal.New(cat, classes).Catalog(), witness.New(cat, classes), nil)
+}
+
+// MigrateRebuilt is Migrate for a catalog that a rebuild is filling. It does not wait for older processes,
+// which the rebuild has stopped, and leaves the forced deletes to the next writable open.
+func MigrateRebuilt(ctx context.Context, cat catalog.Catalog, classes objstore.Classes) error {
+	return explain(migrate(ctx, cat, classes, Fence))
+}
+
+func explain(err error) error {
 	if errors.Is(err, forgotten.ErrOlderProcess) {
 		err = fmt.Errorf("%w; if it belongs to another deployment in the same database, see docs/guides/upgrading.md", err)
 	}
 	if err != nil {
-		return fmt.Errorf("migrate the deployment to format level 0.6.0: %w", err)
+		return fmt.Errorf("migrate the deployment to format level 0.7.0: %w", err)
 	}
 	return nil
 }
@@ -57,7 +70,7 @@ func migrate(ctx context.Context, cat catalog.Catalog, classes objstore.Classes,
 	}
 	journaled := journal.New(cat, classes).Catalog()
 	if level >= Oldest {
-		return journal.Resume(ctx, journaled, func(key string) bool { return key == statetable.RebuildAfter05 })
+		return journal.Resume(ctx, journaled, func(key string) bool { return key == statetable.RebuildAfter06 })
 	}
 	epochs, err := cat.Topologies(ctx)
 	if err != nil {
@@ -92,7 +105,7 @@ func raiseExisting(ctx context.Context, cat catalog.Catalog, older OlderProcesse
 	if err := journal.RequestCheckpoint(ctx, cat); err != nil {
 		return err
 	}
-	if err := cat.Audit(ctx, "upgrade", "format level", "raised to 0.6.0, so older releases refuse the deployment"); err != nil {
+	if err := cat.Audit(ctx, "upgrade", "format level", "raised to 0.7.0, so older releases refuse the deployment"); err != nil {
 		return err
 	}
 	return record(ctx, cat, Oldest)

@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 )
@@ -24,7 +23,7 @@ func ForceUpgrade(ctx context.Context, cat catalog.Catalog) error {
 // Initialize gives a catalog without epochs the newest level. The journal's first checkpoint, which
 // is written with the first epoch, records it in the bucket.
 //
-// If a process of release 0.6.0 is seen, the catalog stays at the level that Migrate gave it.
+// If a process of release 0.7.0 is seen, the catalog stays at the level that Migrate gave it.
 func Initialize(ctx context.Context, cat catalog.Catalog) error {
 	err := raise(ctx, cat, Newest, RefuseIfSeen)
 	if errors.Is(err, forgotten.ErrOlderProcess) {
@@ -54,17 +53,13 @@ func raise(ctx context.Context, cat catalog.Catalog, to Level, older OlderProces
 
 // exclude sets the schema version of a level.
 func exclude(ctx context.Context, cat catalog.Catalog, to Level, older OlderProcesses) error {
-	_, err := cat.ForgetStreams(ctx, catalog.ForgetBatch{Exclude05: true, Exclude06: to >= Release07, Force: older == Fence})
+	_, err := cat.ForgetStreams(ctx, catalog.ForgetBatch{Exclude06: true, Exclude07: to >= Release08, Force: older == Fence})
 	return err
 }
 
 // record stores the state records of a level, in one transaction.
 func record(ctx context.Context, cat catalog.Catalog, to Level) error {
-	// Only release 0.6.0 reads these two. Without them, it would write the formats of older levels.
-	records := []catalog.StateChange{
-		{Key: statetable.WitnessAfter04, Value: []byte("true"), Expect: catalog.AnyVersion},
-		{Key: statetable.RebuildPacked, Value: []byte("allowed"), Expect: catalog.AnyVersion},
-	}
+	var records []catalog.StateChange
 	for _, key := range keys[Release04 : to+1] {
 		records = append(records, catalog.StateChange{Key: key, Value: []byte("true"), Expect: catalog.AnyVersion})
 	}

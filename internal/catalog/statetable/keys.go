@@ -77,12 +77,10 @@ const (
 	RebuildAfter05 = Rebuild + "after-0.5"
 	// RebuildAfter06 does the same for release 0.6.0.
 	RebuildAfter06 = Rebuild + "after-0.6"
-	// WitnessAfter04 is a copy of RebuildAfter04, which writers of release 0.6.0 receive with the record Witness.
-	WitnessAfter04 = Witness + "/upgraded-after-0.4"
+	// RebuildAfter07 does the same for release 0.7.0.
+	RebuildAfter07 = Rebuild + "after-0.7"
 	// RebuildTransactions is stored before the first record of the family Transactions.
 	RebuildTransactions = Rebuild + "transactions"
-	// RebuildPacked lets release 0.6.0 keep the compression of Kafka batches.
-	RebuildPacked = Rebuild + "packed"
 )
 
 // WitnessAborts has the cleaned.Fence, which writers receive with the record Witness. A rebuild drops it.

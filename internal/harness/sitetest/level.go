@@ -8,11 +8,10 @@ import (
 	"github.com/strandline/strandline/internal/recovery/journal"
 )
 
-// CreatedBy03 removes what release 0.3.0 did not store in a new deployment, from the catalog and the
-// journal: the format level, and the permission to pack batches.
+// CreatedBy03 removes the format level, which release 0.3.0 did not store, from the catalog and the journal.
 func (x *Site) CreatedBy03() {
 	x.T.Helper()
-	keys := []string{statetable.RebuildAfter03, statetable.RebuildAfter04, statetable.RebuildAfter05, statetable.RebuildAfter06, statetable.WitnessAfter04, statetable.RebuildPacked}
+	keys := []string{statetable.RebuildAfter03, statetable.RebuildAfter04, statetable.RebuildAfter05, statetable.RebuildAfter06, statetable.RebuildAfter07}
 	var changes []catalog.StateChange
 	for _, key := range keys {
 		changes = append(changes, catalog.StateChange{Key: key, Delete: true, Expect: catalog.AnyVersion})

@@ -283,9 +283,6 @@ func TestEraseRefusals(t *testing.T) {
 		if got := x.start().mustErase(t, containing("ann", broker.Erase{Stream: "s"})); got.Unchecked != 1 {
 			t.Fatalf("the failover is not reported: %+v", got)
 		}
-
-		x.CreatedBy03()
-		refuses(x.command(), broker.ErrInvalid, broker.Erase{Stream: "s"})
 	})
 }
 

@@ -41,8 +41,8 @@ func TestRepeatedAttemptStoresItsEventOnlyIfAFailoverLostIt(t *testing.T) {
 
 func TestOnlyTheNewestLevelExcludesThePreviousRelease(t *testing.T) {
 	for version, r := range map[int]*Record{
-		5: {Events: []Event{{Kind: "delete"}}},
-		6: {State: []State{{Key: []byte(statetable.RebuildAfter06)}}},
+		6: {Events: []Event{{Kind: "delete"}}},
+		7: {State: []State{{Key: []byte(statetable.RebuildAfter07)}}},
 	} {
 		if _, err := Encode(r); err != nil || r.Version != version {
 			t.Errorf("version %d, want %d: %v", r.Version, version, err)

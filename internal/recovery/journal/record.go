@@ -20,10 +20,10 @@ import (
 const (
 	// The versions have one format. Each makes the rebuild of older releases fail.
 	firstVersion = 1
-	// after05Version is that of every new record, because release 0.5.0 cannot use the deployment.
-	after05Version = 5
-	// after06Version marks a record with the format level that excludes release 0.6.0.
+	// after06Version is that of every new record, because release 0.6.0 cannot use the deployment.
 	after06Version = 6
+	// after07Version marks a record with the format level that excludes release 0.7.0.
+	after07Version = 7
 	// MaxRecordBytes bounds a record, compressed or not.
 	MaxRecordBytes = 64 << 20
 	// CheckpointPart is the part number of a checkpoint's last record.
@@ -127,9 +127,9 @@ func (r *Record) Redact() {
 
 // Encode returns the stored form of a record.
 func Encode(r *Record) ([]byte, error) {
-	r.Version = after05Version
-	if slices.ContainsFunc(r.State, func(s State) bool { return string(s.Key) == statetable.RebuildAfter06 }) {
-		r.Version = after06Version
+	r.Version = after06Version
+	if slices.ContainsFunc(r.State, func(s State) bool { return string(s.Key) == statetable.RebuildAfter07 }) {
+		r.Version = after07Version
 	}
 	var b bytes.Buffer
 	z := compressors.Get().(*gzip.Writer)
@@ -151,7 +151,7 @@ func Decode(b []byte) (*Record, error) {
 	if err == nil {
 		err = json.Unmarshal(b, &r)
 	}
-	if r.Version > after06Version {
+	if r.Version > after07Version {
 		return nil, ErrNewer
 	}
 	if err == nil {

@@ -62,9 +62,8 @@ func (r *run) loadFormatLevel(ctx context.Context, cat catalog.Catalog) error {
 	return formatlevel.Restore(ctx, cat, r.state)
 }
 
-// migrate does not wait for older processes, because the rebuild has already stopped them.
 func (r *run) migrate(ctx context.Context, cat catalog.Catalog) error {
-	return formatlevel.Migrate(ctx, cat, r.Classes, formatlevel.Fence)
+	return formatlevel.MigrateRebuilt(ctx, cat, r.Classes)
 }
 
 func (r *run) loadMinAck(ctx context.Context, cat catalog.Catalog) error {

@@ -163,7 +163,7 @@ func TestTopicsExcludeOlderReleasesAfterARebuild(t *testing.T) {
 	t.Parallel()
 	onSite(t, func(s *site) {
 		// A new deployment's format level would exclude them anyway.
-		for _, key := range []string{statetable.RebuildAfter03, statetable.RebuildAfter04, statetable.RebuildAfter05, statetable.RebuildAfter06} {
+		for _, key := range []string{statetable.RebuildAfter03, statetable.RebuildAfter04, statetable.RebuildAfter05, statetable.RebuildAfter06, statetable.RebuildAfter07} {
 			must(s.Catalog.UpdateState(s.ctx, catalog.StateChange{Key: key, Delete: true, Expect: catalog.AnyVersion}))
 		}
 		s.createTopic()

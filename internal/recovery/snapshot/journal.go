@@ -31,8 +31,8 @@ type recordNote struct {
 // isFeature reports whether a state record changes how all later rows are read. Each is created once.
 func isFeature(key string) bool {
 	switch key {
-	case topic.PrefixKey, statetable.RebuildTransactions, statetable.RebuildPacked,
-		statetable.RebuildAfter03, statetable.RebuildAfter04, statetable.RebuildAfter05, statetable.RebuildAfter06:
+	case topic.PrefixKey, statetable.RebuildTransactions,
+		statetable.RebuildAfter03, statetable.RebuildAfter04, statetable.RebuildAfter05, statetable.RebuildAfter06, statetable.RebuildAfter07:
 		return true
 	}
 	return false

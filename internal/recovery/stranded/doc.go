@@ -5,7 +5,7 @@
 //	stranded/   such a writer was replaced; removed by salvage or by an operator
 //	deleted/    a name or prefix was deleted, and with it the rows that the catalog did not have
 //
-// The forced deletes of older releases are under rebuild/forced/ until an owner completes them.
+// The forced deletes of older releases are under rebuild/forced/ until package formatlevel applies them.
 //
 // The rows themselves, and their quarantine, belong to package localtier. A SalvageRequest has the
 // conditions under which an owner appends them again.

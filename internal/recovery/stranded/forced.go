@@ -68,8 +68,7 @@ type Forced struct {
 	// Trimmed is the name or prefix itself, once an upload may have been trimmed as it was registered.
 	Trimmed []byte `json:"trimmed,omitempty"`
 
-	Key     string        `json:"-"`
-	Age     time.Duration `json:"-"` // of the last change, when it was listed
+	Key     string `json:"-"`
 	version int64
 }
 
@@ -116,7 +115,6 @@ func ListForced(ctx context.Context, state catalog.StateStore) (all []Forced, _ 
 			if err != nil {
 				return nil, err
 			}
-			f.Age = page.Now.Sub(r.Updated)
 			all, after = append(all, f), r.Key
 		}
 		more = page.More

@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 )
 
@@ -53,12 +54,20 @@ func Begin(ctx context.Context, n *node.Node, w Writer) (_ *Use, err error) {
 	return u, nil
 }
 
+// adopt gives a data directory its ID. Servers do that since release 0.3.0, so its rows may be older.
+func adopt(dir string) (id string, _ error) {
+	if err := localtier.AssumeLocalRows(wal.OSFS(false), filepath.Join(dir, node.WriterDir)); err != nil {
+		return "", err
+	}
+	return createID(dir)
+}
+
 func (u *Use) begin(ctx context.Context) (err error) {
 	if u.id, err = readID(u.node.Dir); err != nil {
 		return err
 	}
 	if u.id == "" {
-		if u.id, err = createID(u.node.Dir); err != nil { // a writer must start on a full disk
+		if u.id, err = adopt(u.node.Dir); err != nil { // a writer must start on a full disk
 			u.writer.Logger.Warn("cannot give this volume an ID, so status will not list it", "error", err)
 			return nil
 		}

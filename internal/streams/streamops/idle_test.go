@@ -82,9 +82,6 @@ func TestIdleRuleNeedsTheNewestFormatLevel(t *testing.T) {
 	if err := w.ChangeRule(w.ctx, RuleChange{Prefix: "wf/", Age: day, Idle: true}); !errors.Is(err, ErrInvalid) {
 		t.Errorf("before the upgrade: %v", err)
 	}
-	if got := formatlevel.Of(map[string][]byte{catalog.PrefixRulesKey: []byte(`{"wf/":-1}`)}); got != formatlevel.Release07 {
-		t.Errorf("a rebuild gives the rule the level %d", got)
-	}
 }
 
 // changesRule is a holder whose delete comes after a change of the rules.

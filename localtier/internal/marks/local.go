@@ -98,6 +98,11 @@ func (l *Local) setFailed(failed bool) {
 	l.onDisk = failed
 }
 
+// SetUnmarked durably makes IsUnmarked true.
+func SetUnmarked(fsys wal.FS, dir string) error {
+	return wal.ReplaceFile(fsys, filepath.Join(dir, unmarkedFile), nil)
+}
+
 // IsUnmarked reports whether a shard directory may have local rows that the catalog does not know of.
 func IsUnmarked(fsys wal.FS, dir string) (bool, error) {
 	_, err := wal.FileSize(fsys, filepath.Join(dir, unmarkedFile))

@@ -10,15 +10,11 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/internal/streams/producerwindow"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/segment"
 )
-
-// levelTicks is the interval at which a busy shard checks whether the format level was raised.
-const levelTicks = 10
 
 // errRestoring means that the shard cannot tell yet whether it knows a producer.
 var errRestoring = errors.New("its earlier producers are still being read from the bucket")
@@ -40,7 +36,6 @@ type Window struct {
 	// The fields below belong to Run.
 	inherited *inheritedWindow // nil unless it is restoring
 	held      []*closedProducers
-	ticks     int
 	saves     windowSaves
 }
 
@@ -83,32 +78,9 @@ func (w *Window) limitText() string {
 		cmp.Or(strings.Join(reached, " and "), "too many producers"))
 }
 
-// SharesEntries reports whether the batches of a request may share one entry, which release 0.6.0 would
-// not find. A writer checks that once one of its shards has filled its recent table.
+// SharesEntries reports whether the batches of a request share one entry. They do once one of the
+// writer's shards has filled its recent table. Until then, separate entries answer a retry without a search.
 func (w *Window) SharesEntries() bool { return w.opts.Shared.sharesEntries.Load() }
-
-// watchLevel runs once per tick. After an error, entries stay separate until the next check.
-func (w *Window) watchLevel(ctx context.Context) {
-	due := w.ticks%levelTicks == 0
-	w.ticks++
-	if !due || w.SharesEntries() {
-		return
-	}
-	if err := w.readLevel(ctx); err != nil {
-		w.Logger.Debug("cannot read the format level; retrying", "chain", w.Chain.String(), "error", err)
-	}
-}
-
-func (w *Window) readLevel(ctx context.Context) error {
-	level, err := formatlevel.ReadState(ctx, w.Catalog)
-	if err != nil {
-		return err
-	}
-	if level >= formatlevel.Release07 {
-		w.opts.Shared.sharesEntries.Store(true)
-	}
-	return nil
-}
 
 // Run restores, expires and saves the window. It sleeps until the shard needs one.
 func (w *Window) Run(ctx context.Context) {
@@ -119,7 +91,7 @@ func (w *Window) Run(ctx context.Context) {
 	} else if !w.awaitUse(ctx) {
 		return
 	}
-	w.watchLevel(ctx)
+	w.opts.Shared.sharesEntries.Store(true)
 	var published segment.ID
 	wakeup.Poll{Every: w.budget.Tick()}.Run(ctx, func(ctx context.Context) error {
 		if w.shard.StoppedBy() != nil {
@@ -131,7 +103,6 @@ func (w *Window) Run(ctx context.Context) {
 		if w.evicted.Tick(row.NextSeq, !stuck && w.shard.Refusal() == nil) {
 			w.expire(ctx)
 		}
-		w.watchLevel(ctx)
 		w.save(ctx)
 		return nil
 	})

@@ -1,6 +1,8 @@
 package topics
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -8,6 +10,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/formatlevel"
+	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/stranded"
@@ -92,28 +96,71 @@ func TestRestartCompletesAnOldForcedDelete(t *testing.T) {
 	}
 }
 
-func TestRunningOwnerRespondsToAnOldForcedDelete(t *testing.T) {
-	withTwoLocalRows(t, func(t *testing.T, x *topicSite, _ *topicWriter) {
-		x.storeOldDelete(stranded.Name("s"), "requested")
-		time.Sleep(7 * time.Second) // its requester waits for 8
-		if all := sitetest.Must(stranded.ListForced(t.Context(), x.Cat))(t); len(all) != 1 || all[0].State != stranded.Uploaded {
-			t.Errorf("the records are %+v, want one that is uploaded", all)
-		}
-		time.Sleep(2 * time.Minute) // the requester has died
+func (x *topicSite) migrate(cat catalog.Catalog) error {
+	return formatlevel.Migrate(x.T.Context(), cat, x.Node(nil).Classes, formatlevel.RefuseIfSeen)
+}
+
+func TestMigrationDropsAForcedDeleteThatNeverReturned(t *testing.T) {
+	for _, state := range []string{"requested", "uploaded"} {
+		withTwoLocalRows(t, func(_ *testing.T, x *topicSite, w *topicWriter) {
+			x.storeOldDelete(stranded.Name("s"), state)
+			x.Must(x.migrate(x.Cat))
+			x.wantOldDeletesDone(false)
+			w.Stop()
+			x.wantLive(1, 2)
+		})
+	}
+}
+
+func TestMigrationKeepsAForcedDeleteUntilItsDiskReturns(t *testing.T) {
+	withTwoLocalRows(t, func(_ *testing.T, x *topicSite, w *topicWriter) {
+		w.Kill()
+		time.Sleep(2 * localtier.DefaultLeaseTime)
+		x.storeOldDelete(stranded.Name("s"), "committed")
+		x.Must(x.migrate(x.Cat))
+		x.NextDir = w.Dir
+		w = x.start()
 		x.wantOldDeletesDone(false)
-		x.wantLive(1, 2)
+		w.appendLocal("s")
+		w.Stop()
+		x.wantLive(3)
 	})
 }
 
-func TestOwnerThatMissedAnOldForcedDeleteKeepsLaterRows(t *testing.T) {
-	withTwoLocalRows(t, func(_ *testing.T, x *topicSite, w *topicWriter) {
-		time.Sleep(4 * time.Second)
-		x.storeOldDelete(stranded.Name("s"), "committed")
-		w.appendLocal("s")
-		time.Sleep(time.Minute)
-		x.wantOldDeletesDone(true)
-		x.wantLive(3)
-	})
+// An older owner has published the deleted rows, and its chain was closed before it trimmed them.
+func TestMigrationAppliesTheForcedDeleteOfAClosedChainThroughCrashes(t *testing.T) {
+	for writes, crashed := 0, true; crashed && !t.Failed(); writes++ {
+		withTwoLocalRows(t, func(t *testing.T, x *topicSite, w *topicWriter) {
+			term := sitetest.Must(x.Cat.Chain(t.Context(), firstChain))(t).Term
+			w.appendLocal("s")
+			w.Stop()
+			x.ReshardWithin(2, time.Second)
+			f := stranded.Forced{
+				Key: "rebuild/forced/closed", State: stranded.Committed, Target: stranded.Name("s"),
+				Epoch: 1, Shards: 1, Term: term, From: 1, Cut: &stranded.DeleteBound{Term: term, Before: 3},
+			}
+			x.Must(f.Store(t.Context(), x.Cat))
+
+			tried := 0
+			err := x.migrate(verbs.Around(x.Cat, func(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
+				if v.Mutates {
+					tried++
+				}
+				if tried > writes {
+					return errors.New("crashed")
+				}
+				return do(ctx)
+			}))
+			if crashed = tried > writes; !crashed {
+				x.Must(err)
+			}
+			x.Must(x.migrate(x.Cat))
+			x.wantOldDeletesDone(true)
+			x.wantLive(3)
+			x.Rebuild(false)
+			x.wantLive(3)
+		})
+	}
 }
 
 func TestOldForcedDeleteKeepsRowsFromSalvage(t *testing.T) {

@@ -1,4 +1,4 @@
-package olddeletes
+package localtier
 
 import (
 	"bytes"

@@ -1,4 +1,4 @@
-package olddeletes
+package formatlevel
 
 import (
 	"context"
@@ -9,61 +9,16 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/dbsession"
-	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/segment"
 )
 
-// complete applies a committed delete. After a crash, the next owner repeats it.
-func (d *Deletes) complete(ctx context.Context, f *stranded.Forced) error {
-	removed := false
-	return dbsession.Run(ctx, d.Catalog, func(ctx context.Context) error {
-		if removed {
-			return nil
-		}
-		err := d.trimAndRemove(ctx, f)
-		removed = err == nil
-		return err
-	})
-}
-
-// trimAndRemove fails with catalog.ErrConflict if a failover has changed the record. The next poll reads it again.
-func (d *Deletes) trimAndRemove(ctx context.Context, f *stranded.Forced) error {
-	err := journal.Batch(ctx, func(ctx context.Context) error {
-		if err := f.Store(ctx, d.Catalog); err != nil { // journals the cut
-			return err
-		}
-		if err := d.trim(ctx, f); err != nil {
-			return err
-		}
-		ownTerm := f.Chain() == d.Chain && f.Term == d.Term()
-		if ownTerm {
-			return nil // the term continues, and the record would also cover its later rows
-		}
-		return f.RecordForSalvage(ctx, d.Catalog)
-	})
-	if err != nil {
-		return err
-	}
-	// If the record came back without its cut, the next cut would cover newer rows.
-	if err := d.Witness.Advance(ctx); err != nil {
-		return err
-	}
-	return journal.Batch(ctx, func(ctx context.Context) error { return f.Remove(ctx, d.Catalog) })
-}
-
-// trim trims by position, so an owner that stalls here cannot delete later rows.
-func (d *Deletes) trim(ctx context.Context, f *stranded.Forced) error {
-	cat := d.Catalog
+// trim deletes the published rows that precede a delete, and reports those of the terms up to last that
+// may be newer. It trims by position, so a process that stalls here cannot delete later rows.
+func trim(ctx context.Context, cat catalog.Catalog, f *stranded.Forced, last segment.Term) error {
 	terms, err := cat.Terms(ctx, f.Chain())
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return err
-	}
-	// An owner between the delete and this one may be of release 0.3.0, and have salvaged deleted rows.
-	last := max(f.Term, d.Term()-1)
-	if f.Chain() != d.Chain {
-		last = ^segment.Term(0)
 	}
 	end, cut, kept := stranded.SeqAfterTerm(terms, last), f.From, 0
 	if f.Cut != nil {
@@ -99,7 +54,6 @@ func (d *Deletes) trim(ctx context.Context, f *stranded.Forced) error {
 	if kept == 0 {
 		return nil
 	}
-	d.Logger.Warn("kept rows that may be newer than a forced delete; see strandline status", "chain", f.Chain().String(), "streams", kept)
 	return cat.Audit(ctx, stranded.KeptAlarm, f.Chain().String(), fmt.Sprintf("a forced delete kept rows in shard %d, because they may be newer than it", f.Shard))
 }
 
