@@ -96,5 +96,5 @@ var kinds = map[string]error{
 	"too-large": ErrTooLarge, "beyond-tip": ErrBeyondTip, "unauthenticated": ErrUnauthenticated,
 	"forbidden": ErrForbidden, "fenced": ErrFenced, "lost": ErrDamage, "corrupt": ErrDamage,
 	"condition-failed": ErrCondition, "no-such-rule": ErrNoRule, "unpublished-rows": ErrUnpublished,
-	"deletion-protected": ErrProtected, "reassigned": ErrReassigned,
+	"deletion-protected": ErrProtected, "reassigned": ErrReassigned, "unchecked-rows": ErrUnchecked,
 }

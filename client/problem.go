@@ -39,6 +39,10 @@ type Problem struct {
 	Durable *Durable `json:"durable,omitempty"`
 	// NotApplied means that the request reached no owner, although Code alone leaves that open.
 	NotApplied bool `json:"not_applied,omitempty"`
+	// Result is what an erasure has done nevertheless (ErrUnchecked).
+	Result *Erased `json:"result,omitempty"`
+	// Value is the value of an erasure that the server refuses (ErrInvalid).
+	Value *RefusedValue `json:"value,omitempty"`
 	// RequestID is how the server's log calls the request.
 	RequestID string `json:"request_id,omitempty"`
 	// RetryAfter is when to come back; 0: the server did not say.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/base/wakeup"
@@ -17,6 +18,9 @@ import (
 
 const eventErase = "erase"
 
+// ErrUnchecked accompanies the result of an erasure that has kept rows which may match.
+var ErrUnchecked = errors.New("some rows may match, and were kept")
+
 // Erase selects rows to erase: those of one stream, topic or prefix that match, or are at one of the positions.
 type Erase struct {
 	Stream, Topic string
@@ -24,18 +28,33 @@ type Erase struct {
 	Prefix *string
 	// NewMatch is called once per goroutine. It is nil with only Positions.
 	NewMatch func() streamops.Match
+	// Values is how many values the verdicts number. Digest identifies them, and how they are matched.
+	Values int
+	Digest uint64
+	// Fields, if set, returns the paths that the matches test, by whether a searched row had them.
+	Fields func() (seen, unseen []string)
+	// Judge, if set, can refuse the request after the search, before anything is erased.
+	Judge func(*streamops.Findings) error
 	// HasKeys means that some of the values are Kafka keys, and ByKeyOnly that all are.
 	HasKeys, ByKeyOnly bool
 	// Positions are positions or tokens in Stream, or PARTITION:OFFSET in Topic.
 	Positions []string
 	// Reference is stored in the receipt.
 	Reference string
-	DryRun    bool
+	// KeepReviewed records that the caller has reviewed the unchecked rows of an earlier request, and keeps them.
+	KeepReviewed bool
+	DryRun       bool
+	// Show, if set, gets the rows that a dry run has found. It needs the right to read them.
+	Show func(*streamops.FoundRow) error
 }
 
 // Erased is the result of Erase. Its counts are those of this call.
 type Erased struct {
 	streamops.Findings
+	// Reviewed rows are kept on request. They do not count as Unchecked.
+	Reviewed uint64
+	// MissingFields are paths that no searched row has, although erased or unchecked rows can have them.
+	MissingFields []string
 	// Selected counts the streams that were searched.
 	Selected int
 	// LimitedTo has the searched prefixes, if the token covers only a part of Prefix.
@@ -46,9 +65,12 @@ type Erased struct {
 	Receipt erasure.Receipt
 }
 
-// Erase permanently deletes the matching rows that were acknowledged before the call. No read that
-// begins after it has succeeded returns them (I17). Rows that it cannot test are counted as unchecked.
-// After an error, all or none are erased; repeat it. For a limited token, a prefix covers only that token's streams.
+// Erase permanently deletes the rows that certainly match, and were acknowledged before the call. No read
+// that begins after it has returned a result returns them (I17). For a limited token, a prefix covers
+// only that token's streams.
+//
+// If rows that may match remain, it returns the result and ErrUnchecked, also in a dry run. After any
+// other error, all or none are erased; repeat it.
 func (s *Session) Erase(ctx context.Context, q Erase) (Erased, error) {
 	e := &erasing{Session: s, q: q}
 	if err := e.check(ctx); err != nil {
@@ -57,16 +79,37 @@ func (s *Session) Erase(ctx context.Context, q Erase) (Erased, error) {
 	if err := e.run(ctx); err != nil {
 		return Erased{}, err
 	}
-	out := Erased{Findings: e.found.Findings, Selected: e.found.Selected, LimitedTo: e.limitedTo, Refusal: e.refusal}
-	if q.DryRun {
-		return out, nil
+	out := e.result()
+	if !q.DryRun {
+		// This also follows a search without a match, whose rows a killed request may have just erased.
+		if err := wakeup.Sleep(ctx, erasure.Wait); err != nil {
+			return out, fmt.Errorf("the rows are erased (receipt %s), but readers may return them for %v more: %w", out.Receipt.ID, erasure.Wait, err)
+		}
 	}
-	out.Rows, out.Superseded, out.Receipt = e.commit.Rows, e.commit.Superseded, e.commit.Receipt
-	// This also follows a search without a match, whose rows a killed request may have just erased.
-	if err := wakeup.Sleep(ctx, erasure.Wait); err != nil {
-		return out, fmt.Errorf("the rows are erased (receipt %s), but readers may return them for %v more: %w", out.Receipt.ID, erasure.Wait, err)
+	return out, out.uncheckedError()
+}
+
+func (e *erasing) result() Erased {
+	out := Erased{Findings: e.found.Findings, MissingFields: e.missingFields, Selected: e.found.Selected, LimitedTo: e.limitedTo, Refusal: e.refusal}
+	if e.q.KeepReviewed {
+		out.Reviewed, out.Unchecked, out.Uncertain = out.Unchecked-out.Unseen, out.Unseen, 0
 	}
-	return out, nil
+	if !e.q.DryRun {
+		out.Rows, out.Superseded, out.Receipt = e.commit.Rows, e.commit.Superseded, e.commit.Receipt
+	}
+	return out
+}
+
+// uncheckedError decides for every interface whether a request with a result has failed.
+func (e *Erased) uncheckedError() error {
+	if e.Unchecked == 0 {
+		return nil
+	}
+	rows := printable.Count(e.Unchecked, "row")
+	if e.Receipt.ID == "" {
+		return fmt.Errorf("%w: the dry run could not rule out %s; review them", ErrUnchecked, rows)
+	}
+	return fmt.Errorf("%w: the certain matches are erased, but receipt %s does not cover %s; review them, and then erase or keep them with its reference", ErrUnchecked, e.Receipt.ID, rows)
 }
 
 // erasing is one call of Erase.
@@ -74,14 +117,16 @@ type erasing struct {
 	*Session
 	q Erase
 
-	search streamops.Search
+	search    streamops.Search
+	selection uint64 // see erasure.SelectionOf
 	// named has the selected streams, unless the selection is a prefix.
 	named []string
 	// toCheck has those of q.Positions that must be checked against the stream's history; see noteForCheck.
 	toCheck []Position
 	// These are for Erased.
-	limitedTo []string
-	refusal   string
+	limitedTo     []string
+	refusal       string
+	missingFields []string
 
 	found  *streamops.Found
 	commit streamops.ErasureCommit
@@ -99,7 +144,13 @@ func (e *erasing) run(ctx context.Context) error {
 	if e.commit.Rows+e.commit.Superseded > 0 {
 		recording.Finish(ctx, e.outcome(err))
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	if e.q.Show == nil {
+		return nil
+	}
+	return e.streams.EachFound(ctx, e.found, e.q.Show)
 }
 
 func (e *erasing) outcome(err error) Outcome {
@@ -110,27 +161,27 @@ func (e *erasing) outcome(err error) Outcome {
 	return Outcome{Kind: eventErase, Subject: e.commit.Receipt.ID, Detail: detail, Err: err}
 }
 
-func (e *erasing) attempt(ctx context.Context) (err error) {
+func (e *erasing) attempt(ctx context.Context) error {
+	began, err := e.catalog.Now(ctx)
+	if err != nil {
+		return err
+	}
 	if err := e.publish(ctx); err != nil {
 		return err
 	}
-	if err := e.checkPositions(ctx); err != nil {
-		return asNoStream(e.q.Stream, err)
+	if err := e.checkPositions(ctx); err != nil && !errors.Is(err, catalog.ErrNotFound) { // judge reports an unknown stream
+		return err
 	}
 	unseen, err := e.unseenRows(ctx) // before the search, which misses the rows that a salvage appends meanwhile
 	if err != nil {
 		return err
 	}
 	if e.found, err = e.streams.Find(ctx, e.search); err != nil {
-		return e.explainUnknown(err)
+		return err
 	}
-	for _, u := range unseen {
-		e.found.AddUnchecked(u)
-	}
-	if e.q.Prefix != nil && e.found.Selected == 0 {
-		if err := e.checkErasureMissesNoTopic(ctx); err != nil {
-			return err
-		}
+	e.found.AddUnseen(unseen)
+	if err := e.judge(ctx); err != nil {
+		return err
 	}
 	if e.q.DryRun {
 		return nil
@@ -138,26 +189,8 @@ func (e *erasing) attempt(ctx context.Context) (err error) {
 	if err := e.checkUnprotected(ctx); err != nil { // the search may have taken long
 		return err
 	}
+	e.commit.Search = erasure.Search{Digest: e.digest(), Began: began, LimitedTo: e.limitedTo, Reviewed: e.q.KeepReviewed}
 	return e.streams.CommitErasure(ctx, e.found, &e.commit)
-}
-
-func (e *erasing) explainUnknown(err error) error {
-	if e.q.Stream == "" {
-		return err
-	}
-	return asNoStream(e.q.Stream, err)
-}
-
-// checkErasureMissesNoTopic is checkDeleteMissesNoTopic for an erasure.
-func (e *erasing) checkErasureMissesNoTopic(ctx context.Context) error {
-	name, _, err := e.topicMissedBy(ctx, *e.q.Prefix)
-	if err != nil {
-		return err
-	}
-	if name == "" {
-		return nil
-	}
-	return fmt.Errorf("%w: no stream has the prefix %q, and it does not cover the Kafka topic %s, so nothing was erased; select the topic instead", ErrInvalid, *e.q.Prefix, name)
 }
 
 // unseenRows returns the acknowledged rows that may be of a selected stream, but are not in the log.

@@ -31,6 +31,10 @@ func (q *Erase) check() error {
 		return fmt.Errorf("%w: there is nothing to match; give a field, a text, a key or a position", ErrInvalid)
 	case q.Prefix != nil && len(q.Positions) > 0:
 		return fmt.Errorf("%w: a position names a row of one stream or topic; select that instead of a prefix", ErrInvalid)
+	case q.Show != nil && !q.DryRun:
+		return fmt.Errorf("%w: only a dry run can show the rows", ErrInvalid)
+	case q.KeepReviewed && q.Reference == "":
+		return fmt.Errorf("%w: to keep reviewed rows, give the reference or the ID of the receipt that lists them", ErrInvalid)
 	}
 	if err := erasure.CheckReference(q.Reference); err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalid, err)
@@ -48,18 +52,23 @@ func (e *erasing) check(ctx context.Context) error {
 		return err
 	}
 	q := &e.q
-	e.search = streamops.Search{NewMatch: q.NewMatch, ByKeyOnly: q.ByKeyOnly && len(q.Positions) == 0}
+	e.search = streamops.Search{NewMatch: q.NewMatch, Values: q.Values, ByKeyOnly: q.ByKeyOnly && len(q.Positions) == 0}
 	e.search.NeedsPartition = (q.HasKeys || q.ByKeyOnly) && q.Topic == ""
-	var selection uint64
 	switch {
 	case q.Stream != "":
-		selection, err = erasure.SelectionOf("stream", q.Stream), e.selectStream(rights)
+		e.selection = erasure.SelectionOf("stream", q.Stream)
+		err = e.selectStream(rights)
 	case q.Topic != "":
-		selection, err = erasure.SelectionOf("topic", q.Topic), e.selectTopic(ctx, rights)
+		e.selection = erasure.SelectionOf("topic", q.Topic)
+		err = e.selectTopic(ctx, rights)
 	default:
-		selection, err = erasure.SelectionOf("prefix", *q.Prefix), e.selectPrefix(rights)
+		e.selection = erasure.SelectionOf("prefix", *q.Prefix)
+		err = e.selectPrefix(rights)
 	}
 	if err != nil {
+		return err
+	}
+	if err := e.checkMayShow(); err != nil {
 		return err
 	}
 	if e.trimmer == nil || e.streams == nil {
@@ -68,13 +77,21 @@ func (e *erasing) check(ctx context.Context) error {
 	if err := e.checkReceiptLevel(ctx); err != nil {
 		return err
 	}
-	e.commit.Request = e.NewReceipt(erasure.KindErase, q.Reference, selection)
-	e.commit.Search.LimitedTo = e.limitedTo
+	e.commit.Request = e.NewReceipt(erasure.KindErase, q.Reference, e.selection)
 	err = e.checkUnprotected(ctx)
 	if q.DryRun && errors.Is(err, streamops.ErrProtected) {
 		e.refusal = err.Error()
 		return nil
 	}
+	return err
+}
+
+// checkMayShow follows the selection. A token has the same streams in each of its scopes.
+func (e *erasing) checkMayShow() error {
+	if e.q.Show == nil {
+		return nil
+	}
+	_, err := e.Rights(access.Read)
 	return err
 }
 
@@ -179,8 +196,9 @@ func (e *erasing) selectTopic(ctx context.Context, rights access.Rights) error {
 	if err != nil {
 		return err
 	}
+	e.search.Prefixes, e.search.OnlyPartitions = rights.Streams.Within(topics.Streams(name)), true
 	if found.Partitions == 0 {
-		return fmt.Errorf("%w: %q; see strandline topics list", ErrNoTopic, name)
+		return e.unlessErasedBefore(ctx, fmt.Errorf("%w: %q; see strandline topics list", ErrNoTopic, name), e.selection)
 	}
 	for partition := range found.Partitions {
 		stream := topics.Stream(name, partition)
@@ -189,7 +207,6 @@ func (e *erasing) selectTopic(ctx context.Context, rights access.Rights) error {
 		}
 		e.named = append(e.named, stream)
 	}
-	e.search.Prefixes, e.search.OnlyPartitions = rights.Streams.Within(topics.Streams(name)), true
 	return e.parseOffsets()
 }
 

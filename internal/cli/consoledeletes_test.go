@@ -65,11 +65,11 @@ func TestConsoleShowsDeletes(t *testing.T) {
 	const rowsShown = `document.querySelectorAll(".row").length === `
 	tab.Open(up.url + "/#stream?name=people")
 	tab.Until(rowsShown + "3")
-	run("erase --stream people --where id=2 --reference T-1")
+	run("erase --stream people --where id=2 --reference T-1 --yes")
 	tab.Until(rowsShown + `2 && !document.body.innerText.includes('"id":2')`)
 	tab.Open(up.url + "/#topic?name=orders&partition=0")
 	tab.Until(rowsShown + "3")
-	run("erase --topic orders --where id=3")
+	run("erase --topic orders --where id=3 --yes")
 	tab.Until(rowsShown + "2")
 	deleteFirstRecord(t, kafka, "orders")
 	tab.Until(rowsShown + "1")

@@ -6,24 +6,17 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/streams/streamops"
-	"github.com/strandline/strandline/segment"
 )
-
-// listedUnchecked is how many ranges the text output lists. --json has more.
-const listedUnchecked = 10
 
 func (a *deleteCommands) eraseCommand() *cobra.Command {
 	var f eraseFlags
@@ -32,13 +25,14 @@ func (a *deleteCommands) eraseCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "erase {--stream STREAM | --prefix PREFIX | --topic TOPIC} MATCH...",
 		Short: "Permanently delete the rows that match a field, text, key or position",
-		Long: "A row is erased if any value matches. The flags can be repeated, and all values cost one pass over the selection. " +
-			"A file has one value per line, and - is standard input. The values are never stored or logged.\n\n" +
+		Long: "Only rows that certainly match a value are deleted. The flags can be repeated, and all values cost one pass over the selection. " +
+			"A file has one value per line, and - is standard input. The values are never stored or logged; those that match no row are reported by line number.\n\n" +
 			"It covers every row that was acknowledged before it. Once it returns, no new read returns those rows, and all others keep their positions. " +
 			"An auditor then removes the bytes from the bucket; see strandline receipts. If a compacted key's newest value is erased, so are its older ones.\n\n" +
-			"On a terminal, it shows the count and asks first. After an interruption, run the same command again.\n\n" +
-			"Rows that cannot be read or parsed are listed, and the exit code is 3. With --where, those are payloads that are not JSON " +
-			"or have an array on the path; search them with --contains.",
+			"On a terminal, it shows the count and asks first. Elsewhere it needs --yes. After an interruption, run the same command again.\n\n" +
+			"Rows that may match, or cannot be read, are kept and listed. The exit code is then 3, and the receipt ends as partial. " +
+			"Review them with --dry-run --show-rows. Then use the same --reference to erase them with --position, or to keep them with --keep-reviewed.\n\n" +
+			"Nothing is deleted if a prefix, field or position names nothing, if a value is a placeholder such as - or NULL, or if one value of a list matches most rows.",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 { // not quoted, because it may be part of a value
 				return usage("erase takes only flags; quote a value that has spaces, and repeat a flag for each value")
@@ -60,64 +54,80 @@ func (a *deleteCommands) eraseCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *deleteCommands) erase(ctx context.Context, tg target, r client.EraseRequest, yes bool) error {
-	// Standard input may have had the values, so the answer then comes from the terminal that shows the question.
-	if terminal, ok := a.err.(io.Reader); ok && isTerminal(a.err) && !isTerminal(a.in) {
-		a.in = terminal
-	}
-	if !r.DryRun && !yes && a.interactive() {
-		preview := r
-		preview.DryRun = true
-		found, err := a.runErasure(ctx, tg, preview)
-		if err != nil {
-			return err
-		}
-		if found.Refusal != "" {
-			return errors.New(found.Refusal)
-		}
-		a.warnOfErasure(&r, &found)
-		if err := a.askToDelete(ctx, "Found "+matchText(&found)+"\n"); err != nil {
+func (a *deleteCommands) erase(ctx context.Context, tg target, r *eraseRequest, yes bool) error {
+	if !r.DryRun && !yes {
+		if err := a.confirmErasure(ctx, tg, *r); err != nil {
 			return err
 		}
 	}
-	done, err := a.runErasure(ctx, tg, r)
+	if r.showRows {
+		r.Show = a.printFoundRow
+	}
+	done, unchecked, err := a.runErasure(ctx, tg, r)
 	if err != nil {
 		return err
 	}
-	if err := printResult(a.app, done, erasedText(&done)); err != nil {
+	if err := printResult(a.app, erasureOutput{done, r.unmatched(&done)}, erasedText(&done)); err != nil {
 		return err
 	}
-	a.warnOfErasure(&r, &done)
-	if done.Unchecked > 0 {
+	a.warnOfErasure(r, &done)
+	if unchecked {
+		fmt.Fprint(a.err, nextStepsText(&done))
 		return &exitError{code: exitDamage}
 	}
 	return nil
 }
 
-// runErasure leaves unchecked rows to the caller.
-func (a *deleteCommands) runErasure(ctx context.Context, tg target, r client.EraseRequest) (done client.Erased, _ error) {
+func (a *deleteCommands) confirmErasure(ctx context.Context, tg target, preview eraseRequest) error {
+	// Standard input may have had the values, so the answer then comes from the terminal that shows the question.
+	if terminal, ok := a.err.(io.Reader); ok && isTerminal(a.err) && !isTerminal(a.in) {
+		a.in = terminal
+	}
+	if !a.interactive() {
+		return usage("erase permanently deletes rows, and there is no terminal on which to ask; check the matches with --dry-run, and then pass --yes")
+	}
+	preview.DryRun = true
+	found, _, err := a.runErasure(ctx, tg, &preview)
+	if err != nil {
+		return err
+	}
+	if found.Refusal != "" {
+		return errors.New(found.Refusal)
+	}
+	a.warnOfErasure(&preview, &found)
+	return a.askToDelete(ctx, "Found "+matchText(&found)+"\n")
+}
+
+// runErasure reports unchecked rows apart from the errors that have no result.
+func (a *deleteCommands) runErasure(ctx context.Context, tg target, r *eraseRequest) (done client.Erased, unchecked bool, _ error) {
+	withResult := func(result client.Erased, err error) error {
+		done, unchecked = result, broker.IsAny(err, broker.ErrUnchecked, client.ErrUnchecked)
+		if unchecked {
+			return nil
+		}
+		return err
+	}
 	err := a.runDeletion(ctx, tg, node.ModeWrite, deletion{
 		prefix: r.Prefix, allStreams: r.AllStreams,
-		here: func(s *broker.Session, _ []catalog.Topology) (err error) {
-			done, err = httpapi.Erase(ctx, s, r, nil)
-			return err
+		here: func(s *broker.Session, _ []catalog.Topology) error {
+			return withResult(httpapi.Erase(ctx, s, r.EraseRequest, nil))
 		},
-		atServer: func(c *client.Client) (err error) {
-			done, err = c.Erase(ctx, r)
-			if errors.Is(err, client.ErrUnchecked) {
-				return nil
-			}
-			return err
-		},
+		atServer: func(c *client.Client) error { return withResult(c.Erase(ctx, r.EraseRequest)) },
 	})
 	if err != nil {
-		return done, explainErasure(&r, err)
+		return done, false, explainErasure(r, err)
 	}
-	return done, nil
+	return done, unchecked, nil
 }
 
 // explainErasure words a refusal alike, whether it comes from a writer or from this process.
-func explainErasure(r *client.EraseRequest, err error) error {
+func explainErasure(r *eraseRequest, err error) error {
+	if refused, ok := errors.AsType[*httpapi.ValueError](err); ok {
+		return r.explainValue(&refused.RefusedValue)
+	}
+	if p, ok := errors.AsType[*client.Problem](err); ok && p.Value != nil {
+		return r.explainValue(p.Value)
+	}
 	if r.Stream != "" && broker.IsAny(err, catalog.ErrNotFound, client.ErrNoStream) && !stillApplies(err) {
 		return fmt.Errorf("%w, or use --topic for a Kafka topic", explainMissing(r.Stream, err))
 	}
@@ -141,89 +151,3 @@ type refusedErasureError struct {
 
 func (e *refusedErasureError) Error() string { return e.reason }
 func (e *refusedErasureError) Unwrap() error { return e.cause }
-
-// warnOfErasure reports why rows may have been missed. It quotes no value.
-func (a *deleteCommands) warnOfErasure(r *client.EraseRequest, e *client.Erased) {
-	if e.Refusal != "" {
-		a.warnf("the erasure would be refused: %s", e.Refusal)
-	}
-	if e.SelectedStreams == 0 && r.Prefix != "" {
-		a.warnf("no stream has the prefix %q; see strandline streams", r.Prefix)
-	}
-	for _, path := range e.MissingFields {
-		a.warnf("no searched row has the field %q; check its spelling and case", path)
-	}
-	for _, values := range r.Where {
-		if e.Rows == 0 && slices.ContainsFunc(values, func(v string) bool { return strings.HasPrefix(v, "=") }) {
-			a.warnf("a value of --where starts with =; write PATH=VALUE with one equals sign")
-			break
-		}
-	}
-	fmt.Fprint(a.err, missingRowsText(e), uncheckedText(e))
-}
-
-func rowCount(n uint64) string { return printable.Count(int(n), "row") }
-
-func matchText(e *client.Erased) string {
-	text := fmt.Sprintf("%s in %s, of %s searched.", rowCount(e.Rows), printable.Count(e.Streams, "stream"), rowCount(e.Searched))
-	if e.Superseded > 0 {
-		text += fmt.Sprintf(" Also %s of the same compacted keys.", printable.Count(int(e.Superseded), "older value"))
-	}
-	if e.Rows+e.Superseded == 0 {
-		text += " No row matched."
-	}
-	if len(e.LimitedTo) > 0 {
-		text += fmt.Sprintf("\nThe token's streams limited the search to the prefixes %s. To search all, use a token without limits.", printable.List(e.LimitedTo))
-	}
-	return text
-}
-
-func erasedText(e *client.Erased) string {
-	if e.DryRun {
-		return "Would erase " + matchText(e) + "\nThis was a dry run; nothing was deleted."
-	}
-	text := "Erased " + matchText(e) + "\nReceipt " + e.Receipt
-	if e.ReceiptRows != e.Rows {
-		text += ", which covers " + rowCount(e.ReceiptRows) + ","
-	}
-	if e.State == "complete" {
-		return text + " is complete."
-	}
-	work := "removes the bytes"
-	if e.ReceiptRows+e.Superseded == 0 {
-		work = "completes it"
-	}
-	return fmt.Sprintf("%s is pending. A running auditor %s by %s.\nSee strandline receipts show %s", text, work, roundUp(e.Deadline).UTC().Format(time.RFC3339), e.Receipt)
-}
-
-func missingRowsText(e *client.Erased) string {
-	if e.Missing == 0 {
-		return ""
-	}
-	return fmt.Sprintf("strandline: warning: no row was found at %s (%s); check for a typing error, unless the rows were erased or deleted earlier\n",
-		printable.Count(int(e.Missing), "position"), strings.Join(e.MissingSample[:min(len(e.MissingSample), listedUnchecked)], ", "))
-}
-
-func uncheckedText(e *client.Erased) string {
-	if e.Unchecked == 0 {
-		return ""
-	}
-	var text strings.Builder
-	fmt.Fprintf(&text, "strandline: %s could not be checked, and may match:\n", rowCount(e.Unchecked))
-	for _, u := range e.UncheckedSample[:min(len(e.UncheckedSample), listedUnchecked)] {
-		place := ""
-		switch first, last := segment.Pos(u.First), segment.Pos(u.Last); {
-		case u.Stream == "":
-		case first == last:
-			place = fmt.Sprintf("%s %s: ", printable.Name(u.Stream), first)
-		default:
-			place = fmt.Sprintf("%s %s to %s: ", printable.Name(u.Stream), first, last)
-		}
-		fmt.Fprintf(&text, "  %s%s\n", place, u.Reason)
-	}
-	if len(e.UncheckedSample) > listedUnchecked {
-		text.WriteString("  --json lists up to 100.\n")
-	}
-	text.WriteString("Search rows that do not parse with --contains, or erase them with --position.\n")
-	return text.String()
-}

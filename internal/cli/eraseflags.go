@@ -3,28 +3,23 @@ package cli
 import (
 	"encoding/base64"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"os"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/base/textfile"
-	"github.com/strandline/strandline/internal/rowformat"
 )
-
-// maxValueFileBytes fits the most values in UTF-16, with their line ends.
-const maxValueFileBytes = 2 * (rowformat.MaxMatchBytes + 2*rowformat.MaxMatchValues)
 
 // eraseFlags are the flags of erase. No error quotes one of their values.
 type eraseFlags struct {
 	stream, prefix, topic, reference string
-	dryRun, yes                      bool
+	all, any, substring              bool
+	dryRun, showRows                 bool
+	keepReviewed, yes                bool
 	values                           map[string]*[]string // by flag
 }
 
@@ -36,7 +31,7 @@ func (f *eraseFlags) register(flags *pflag.FlagSet) {
 	for _, flag := range [][2]string{
 		{"where", "match a JSON field, as `PATH=VALUE` with a dotted path; 42 matches the number and the string, also if written in JSON's quotes"},
 		{"where-file", "like --where with each line of a file, as `PATH=FILE`"},
-		{"contains", "match this `TEXT` in any case, in the payload, key, headers or transaction ID"},
+		{"contains", "match this `TEXT` as a whole value in any case, in the payload, key, headers or transaction ID"},
 		{"contains-file", "like --contains with each line of this `FILE`"},
 		{"key", "match Kafka records with exactly this `KEY`"},
 		{"key-base64", "like --key for a binary `KEY`"},
@@ -46,9 +41,14 @@ func (f *eraseFlags) register(flags *pflag.FlagSet) {
 	} {
 		f.values[flag[0]] = flags.StringArray(flag[0], nil, flag[1])
 	}
+	flags.BoolVar(&f.all, "all", false, "a row must match every path of --where, and also --contains and --key if they are given")
+	flags.BoolVar(&f.any, "any", false, "a row needs to match only one of several paths of --where")
+	flags.BoolVar(&f.substring, "substring", false, "--contains also matches a part of a longer address, number or word")
 	flags.StringVar(&f.reference, "reference", "", "store this text in the receipt, such as a ticket number; use no personal data")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "count the rows and delete nothing")
-	flags.BoolVar(&f.yes, "yes", false, "do not ask on a terminal")
+	flags.BoolVar(&f.showRows, "show-rows", false, "with --dry-run, print the rows that would be deleted, and the uncertain ones")
+	flags.BoolVar(&f.keepReviewed, "keep-reviewed", false, "record in the receipt of --reference that you have reviewed the rows that this request has listed before, and keep them")
+	flags.BoolVar(&f.yes, "yes", false, "delete without asking; required without a terminal")
 }
 
 // checkEmpty runs before the review of the flags, which would only warn.
@@ -61,12 +61,14 @@ func (f *eraseFlags) checkEmpty() error {
 	return nil
 }
 
-// request takes the selection and the values only from the command line, so that no setting widens an erasure.
-func (f *eraseFlags) request(typed func(flag string) bool, stdin io.Reader) (client.EraseRequest, error) {
-	r := client.EraseRequest{Reference: f.reference, DryRun: f.dryRun}
+// request takes the selection, the values and the choices only from the command line, so that no setting widens an erasure.
+func (f *eraseFlags) request(typed func(flag string) bool, stdin io.Reader) (*eraseRequest, error) {
+	r := &eraseRequest{sources: map[listName][]valueSource{}, showRows: f.showRows}
+	r.Reference, r.DryRun, r.KeepReviewed = f.reference, f.dryRun, f.keepReviewed && typed("keep-reviewed")
+	r.All, r.Any, r.Substring = f.all && typed("all"), f.any && typed("any"), f.substring && typed("substring")
 	selections := slices.DeleteFunc([]string{"stream", "prefix", "topic"}, func(flag string) bool { return !typed(flag) })
 	if len(selections) != 1 {
-		return r, usage("give exactly one of --stream, --prefix and --topic")
+		return nil, usage("give exactly one of --stream, --prefix and --topic")
 	}
 	switch selections[0] {
 	case "stream":
@@ -77,37 +79,82 @@ func (f *eraseFlags) request(typed func(flag string) bool, stdin io.Reader) (cli
 		r.Prefix, r.AllStreams = f.prefix, f.prefix == ""
 	}
 	if r.Stream+r.Topic+r.Prefix == "" && !r.AllStreams {
-		return r, usage("--%s is empty; give a name", selections[0])
+		return nil, usage("--%s is empty; give a name", selections[0])
 	}
-	v := valueReader{stdin: stdin, given: map[string][]string{}}
+	v := valueReader{eraseRequest: r, stdin: stdin, given: map[string][]string{}}
 	for flag, values := range f.values {
 		if typed(flag) {
 			v.given[flag] = *values
 		}
 	}
-	if len(v.given) == 0 {
-		return r, usage("give something to match: --where, --contains, --key or --position, or a file of such values")
+	if len(v.given) == 0 && r.KeepReviewed {
+		return nil, usage("--keep-reviewed searches again; add it to the command that has listed the rows")
 	}
-	return r, v.fill(&r)
+	if len(v.given) == 0 {
+		return nil, usage("give something to match: --where, --contains, --key or --position, or a file of such values")
+	}
+	if err := v.fill(); err != nil {
+		return nil, err
+	}
+	return r, r.checkChoices()
+}
+
+// eraseRequest is a request, with the origin of each of its values.
+type eraseRequest struct {
+	client.EraseRequest
+	sources  map[listName][]valueSource
+	showRows bool
+}
+
+// listName is the List and Path of a client.RefusedValue.
+type listName struct{ list, path string }
+
+// valueSource is the origin of consecutive values of a list.
+type valueSource struct {
+	Flag string `json:"flag"`
+	Path string `json:"path,omitempty"`
+	File string `json:"file,omitempty"`
+	// Lines has a number for each value. Without a file, it counts the uses of the flag.
+	Lines []int `json:"lines"`
+}
+
+// checkChoices names the flags, where a server would name the fields.
+func (r *eraseRequest) checkChoices() error {
+	switch {
+	case r.All && r.Any:
+		return usage("--all and --any exclude each other; choose one")
+	case len(r.Where) > 1 && !r.All && !r.Any:
+		return usage("--where has different paths; add --all if a row must match each of them, or --any if one is enough")
+	case r.All && len(r.Positions) > 0:
+		return usage("--position erases its row whatever that has, so it cannot be combined with --all; run two commands")
+	case r.Substring && len(r.Contains) == 0:
+		return usage("--substring applies only to --contains; give a text, or leave it out")
+	case r.showRows && !r.DryRun:
+		return usage("--show-rows needs --dry-run")
+	case r.KeepReviewed && r.Reference == "":
+		return usage("--keep-reviewed needs --reference, with the reference or the ID of the receipt")
+	}
+	return nil
 }
 
 // valueReader collects the values of the flags and their files.
 type valueReader struct {
+	*eraseRequest
 	given map[string][]string
 	stdin io.Reader // nil once it was read
 }
 
-func (v *valueReader) fill(r *client.EraseRequest) (err error) {
-	if r.Where, err = v.where(); err != nil {
+func (v *valueReader) fill() (err error) {
+	if err := v.readWhere(); err != nil {
 		return err
 	}
-	if r.Contains, err = v.list("contains"); err != nil {
+	if v.Contains, err = v.list("contains", listName{list: "contains"}, v.given["contains"], v.given["contains-file"]); err != nil {
 		return err
 	}
-	if r.Positions, err = v.list("position"); err != nil {
+	if v.Positions, err = v.list("position", listName{list: "positions"}, v.given["position"], v.given["position-file"]); err != nil {
 		return err
 	}
-	if r.Keys, err = v.list("key"); err != nil {
+	if v.Keys, err = v.list("key", listName{list: "keys"}, v.given["key"], v.given["key-file"]); err != nil {
 		return err
 	}
 	for _, text := range v.given["key-base64"] {
@@ -115,60 +162,68 @@ func (v *valueReader) fill(r *client.EraseRequest) (err error) {
 		if err != nil {
 			return usage("a value of --key-base64 is not base64; use the standard alphabet with padding")
 		}
-		r.Keys = append(r.Keys, string(key))
+		v.Keys = append(v.Keys, string(key))
 	}
+	v.noteTyped("key-base64", listName{list: "keys"}, len(v.given["key-base64"]))
 	return nil
 }
 
-func (v *valueReader) list(flag string) ([]string, error) {
-	values := slices.Clone(v.given[flag])
-	for _, name := range v.given[flag+"-file"] {
-		lines, err := v.readFile(flag, name)
+func (v *valueReader) noteTyped(flag string, name listName, count int) {
+	source := valueSource{Flag: "--" + flag, Path: name.path}
+	for i := range count {
+		source.Lines = append(source.Lines, i+1)
+	}
+	v.sources[name] = append(v.sources[name], source)
+}
+
+func (v *valueReader) list(flag string, name listName, typed, files []string) ([]string, error) {
+	values := slices.Clone(typed)
+	v.noteTyped(flag, name, len(typed))
+	for _, file := range files {
+		data, err := v.contents(file)
 		if err != nil {
-			return nil, err
+			return nil, usage("--%s-file: %w", flag, err)
 		}
-		values = append(values, lines...)
+		read, err := readValueFile(data, flag, name.path)
+		if err != nil {
+			return nil, usage("--%s-file %s: %w", flag, file, err)
+		}
+		values = append(values, read.values...)
+		v.sources[name] = append(v.sources[name], valueSource{Flag: "--" + flag + "-file", Path: name.path, File: file, Lines: read.lines})
 	}
 	return values, nil
 }
 
-func (v *valueReader) where() (map[string][]string, error) {
-	where := map[string][]string{}
+func (v *valueReader) readWhere() (err error) {
+	v.Where = map[string][]string{}
 	for _, text := range v.given["where"] {
 		path, value, _ := strings.Cut(text, "=")
 		if path == "" || value == "" {
-			return nil, usage("--where takes PATH=VALUE, such as customer.id=42, and neither can be empty")
+			return usage("--where takes PATH=VALUE, such as customer.id=42, and neither can be empty")
 		}
 		// Any of these would match nothing, which looks like a completed erasure.
 		if strings.TrimSpace(path) != path || strings.HasPrefix(path, ".") || strings.HasPrefix(path, "$.") || strings.ContainsAny(path[len(path)-1:], "!<>~") {
-			return nil, usage("--where tests only equality, of a plain dotted path; write it like customer.id=42")
+			return usage("--where tests only equality, of a plain dotted path; write it like customer.id=42")
 		}
-		where[path] = append(where[path], value)
+		v.Where[path] = append(v.Where[path], value)
 	}
+	files := map[string][]string{}
 	for _, text := range v.given["where-file"] {
-		path, name, _ := strings.Cut(text, "=")
-		if path == "" || name == "" {
-			return nil, usage("--where-file takes PATH=FILE, such as customer.id=ids.txt")
+		path, file, _ := strings.Cut(text, "=")
+		if path == "" || file == "" {
+			return usage("--where-file takes PATH=FILE, such as customer.id=ids.txt")
 		}
-		lines, err := v.readFile("where", name)
-		if err != nil {
-			return nil, err
+		files[path] = append(files[path], file)
+		if v.Where[path] == nil {
+			v.Where[path] = []string{}
 		}
-		where[path] = append(where[path], lines...)
 	}
-	return where, nil
-}
-
-func (v *valueReader) readFile(flag, name string) ([]string, error) {
-	data, err := v.contents(name)
-	if err != nil {
-		return nil, usage("--%s-file: %w", flag, err)
+	for _, path := range slices.Sorted(maps.Keys(v.Where)) {
+		if v.Where[path], err = v.list("where", listName{"where", path}, v.Where[path], files[path]); err != nil {
+			return err
+		}
 	}
-	values, err := valueLines(data)
-	if err != nil {
-		return nil, usage("--%s-file %s: %w", flag, name, err)
-	}
-	return values, nil
+	return nil
 }
 
 func (v *valueReader) contents(name string) ([]byte, error) {
@@ -186,35 +241,4 @@ func (v *valueReader) contents(name string) ([]byte, error) {
 	}
 	defer func() { _ = file.Close() }() // it was only read
 	return io.ReadAll(io.LimitReader(file, maxValueFileBytes+1))
-}
-
-// valueLines skips blank lines. It refuses white space around a value, because keeping it could miss
-// rows, and removing it could erase others.
-func valueLines(data []byte) (values []string, _ error) {
-	if len(data) > maxValueFileBytes {
-		return nil, fmt.Errorf("one request can match %d MiB of values; split the file", rowformat.MaxMatchBytes>>20)
-	}
-	text, err := textfile.Decode(data)
-	if err != nil {
-		return nil, err
-	}
-	number := 0
-	for line := range strings.SplitSeq(text, "\n") {
-		number++
-		switch trimmed := strings.TrimSpace(line); {
-		case trimmed == "":
-		case !utf8.ValidString(line) || strings.Contains(line, "\x00"):
-			return nil, fmt.Errorf("line %d: %w; save the file as UTF-8", number, textfile.ErrEncoding)
-		case trimmed != line:
-			return nil, fmt.Errorf("line %d starts or ends with white space; remove that, or give the value on the command line", number)
-		case len(values) == rowformat.MaxMatchValues:
-			return nil, fmt.Errorf("one request can match %d values; split the file", rowformat.MaxMatchValues)
-		default:
-			values = append(values, line)
-		}
-	}
-	if len(values) == 0 {
-		return nil, errors.New("it has no values; write one per line")
-	}
-	return values, nil
 }

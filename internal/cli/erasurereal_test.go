@@ -337,7 +337,7 @@ func TestErasureLeavesNoCopyOnRealServers(t *testing.T) {
 		texts,
 	}
 	for i, request := range requests {
-		cli(t, "", with([]string{"erase", "--reference", fmt.Sprint("T-", i), "--server", x.writer.url}, request...)...).want(t, exitOK)
+		cli(t, "", with([]string{"erase", "--yes", "--reference", fmt.Sprint("T-", i), "--server", x.writer.url}, request...)...).want(t, exitOK)
 	}
 	stopOnError(t, x.openTransactions.EndTransaction(t.Context(), kgo.TryCommit))
 	_ = other.kill() // its error is the signal

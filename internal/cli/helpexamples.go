@@ -81,7 +81,8 @@ func examples() map[string][]string {
 		"trim": {"strandline trim orders 100", "strandline trim orders --before 30d"},
 		"erase": {
 			"strandline erase --prefix events/ --where customer.id=42 --reference T-81",
-			"strandline erase --stream audit --contains alice@example.com --dry-run",
+			"strandline erase --stream audit --contains alice@example.com --dry-run --show-rows",
+			"strandline erase --prefix events/ --all --where tenant=acme --where user.id=42",
 			"strandline erase --topic clicks --key 42",
 			"strandline erase --prefix events/ --where-file customer.id=ids.txt --yes",
 		},

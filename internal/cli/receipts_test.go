@@ -78,7 +78,7 @@ func TestReceiptsOfPurges(t *testing.T) {
 
 	cli(t, "text\n", "append", "bad", "--server", up.url).want(t, exitOK)
 	cli(t, "", "rm", "direct-old", "--purge", "--reference", "T-2", "--dir", dir).want(t, exitOK)
-	cli(t, "", "erase", "--stream", "bad", "--where", "id=1", "--reference", "T-2", "--dir", dir).want(t, exitDamage, "completes it")
+	cli(t, "", "erase", "--stream", "bad", "--where", "id=1", "--reference", "T-2", "--yes", "--dir", dir).want(t, exitDamage, "end as partial")
 	if got := cli(t, "", "receipts", "show", "T-2", "--json", "--dir", dir).out; strings.Count(got, "\n") != 2 || strings.Count(got, `"requested_by":"local user `) != 2 {
 		t.Errorf("want two lines that name the user: %s", got)
 	}

@@ -2,131 +2,120 @@ package httpapi
 
 import (
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
-	"time"
 
 	sdk "github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/rowformat"
-	"github.com/strandline/strandline/internal/streams/streamops"
 )
-
-// keepAliveEvery is far below the idle timeouts of common proxies.
-const keepAliveEvery = 10 * time.Second
 
 // erase has no time limit, because it reads the whole selection.
 func (s *server) erase(w http.ResponseWriter, r *http.Request) {
 	writeWithin(w, unaryTime+writeTime)
-	request, err := readEraseRequest(w, r)
+	body, err := readEraseRequest(w, r)
 	if err != nil {
 		s.fail(w, r, err)
 		return
 	}
-	session := s.session(w, r)
-	stop := keepAlive(w, keepAliveEvery)
-	out, err := Erase(r.Context(), session, request, s.NewDecoder)
-	begun := stop()
-	writeWithin(w, writeTime)
-	switch {
-	case !begun && err != nil:
-		s.fail(w, r, err)
-	case !begun:
-		reply(w, http.StatusOK, out)
-	case err != nil:
-		p := s.problemFor(err)
-		p.RequestID = requestID(w)
-		s.log(w, r, p, err)
-		_ = json.NewEncoder(w).Encode(map[string]problem{"error": p}) // the client may be gone
-	default:
-		_ = json.NewEncoder(w).Encode(out) // likewise
+	session, response := s.session(w, r), &eraseResponse{w: w, contentType: jsonType}
+	if body.showRows {
+		body.Show, response.contentType = response.sendRow, ndjsonType
 	}
+	stop := response.keepAlive()
+	out, err := Erase(r.Context(), session, body.EraseRequest, s.NewDecoder)
+	stop()
+	s.finishErasure(response, r, &out, err)
 }
 
-// keepAlive sends status 200 after an interval, and a space after each. stop reports whether it has sent any.
-// The caller must not use w until then.
-func keepAlive(w http.ResponseWriter, every time.Duration) (stop func() (begun bool)) {
-	stopping, result := make(chan struct{}), make(chan bool)
-	go func() {
-		ticker := time.NewTicker(every)
-		defer ticker.Stop()
-		for begun := false; ; begun = true {
-			select {
-			case <-stopping:
-				result <- begun
-				return
-			case <-ticker.C:
-			}
-			if !begun {
-				w.Header().Set("Content-Type", jsonType)
-				w.Header().Set("X-Accel-Buffering", "no")
-			}
-			writeWithin(w, every+writeTime)
-			_, _ = w.Write([]byte{' '}) // a client that is gone cancels the request
-			_ = http.NewResponseController(w).Flush()
-		}
-	}()
-	return func() bool {
-		close(stopping)
-		return <-result
-	}
-}
-
-// Erase runs a request in a session, for the route and for a command without a server. Unchecked rows are no error.
-// newDecoder is nil without a schema registry.
-func Erase(ctx context.Context, session *broker.Session, r sdk.EraseRequest, newDecoder func(onlyTopic string) SchemaDecoder) (sdk.Erased, error) {
-	q, matcher, err := eraseQuery(&r)
+// Erase runs a request in a session, for the route and for a command without a server. With
+// broker.ErrUnchecked, it returns the result too. openDecoder may be nil.
+func Erase(ctx context.Context, session *broker.Session, r sdk.EraseRequest, openDecoder func(onlyTopic string) SchemaDecoder) (sdk.Erased, error) {
+	newDecoder := matchDecoders(ctx, session, &r, openDecoder)
+	q, err := eraseQuery(&r, newDecoder)
 	if err != nil {
 		return sdk.Erased{}, err
 	}
-	if matcher != nil {
-		matcher.SetDecoders(matchDecoders(ctx, session, &r, newDecoder))
+	if r.Show != nil {
+		q.Show = showTo(r.Show, newDecoder)
 	}
 	done, err := session.Erase(ctx, q)
-	if err != nil {
+	if err != nil && !errors.Is(err, broker.ErrUnchecked) {
 		return sdk.Erased{}, err
 	}
+	return erasedOf(&r, &done), err
+}
+
+func erasedOf(r *sdk.EraseRequest, done *broker.Erased) sdk.Erased {
 	receipt := &done.Receipt
 	out := sdk.Erased{
-		Rows: done.Rows, Superseded: done.Superseded, Streams: done.Streams, Searched: done.Searched, Unchecked: done.Unchecked,
-		Missing: done.Missing, MissingSample: done.MissingSample, DryRun: r.DryRun,
+		Rows: done.Rows, Superseded: done.Superseded, Streams: done.Streams, Searched: done.Searched,
+		Unchecked: done.Unchecked, Uncertain: done.Uncertain, Reviewed: done.Reviewed,
+		Missing: done.Missing, MissingSample: done.MissingSample, MissingFields: done.MissingFields, DryRun: r.DryRun,
 		SelectedStreams: done.Selected, LimitedTo: done.LimitedTo, Refusal: done.Refusal,
 		Receipt: receipt.ID, ReceiptRows: receipt.Rows, Reference: receipt.Reference, State: string(receipt.State), Deadline: receipt.Deadline,
 	}
-	// A row that matches in another way may have the field too.
-	sawAllFields := done.Rows == 0 || len(r.Contains)+len(r.Keys)+len(r.Positions) == 0
-	if matcher != nil && done.Searched > 0 && sawAllFields {
-		out.MissingFields = matcher.UnseenPaths()
-	}
+	out.Partial = len(receipt.Gaps()) > 0
+	out.Matches, out.UnmatchedValues = matchesOf(r, done.Values)
 	for _, u := range done.Sample {
+		if uint64(len(out.UncheckedSample)) == done.Unchecked { // the others were reviewed
+			break
+		}
 		rows := sdk.UncheckedRows{Stream: u.Stream, First: sdk.Position(u.First), Last: sdk.Position(u.Last), Rows: u.Rows, Reason: u.Reason}
 		out.UncheckedSample = append(out.UncheckedSample, rows)
 	}
-	return out, nil
+	return out
 }
 
-// eraseQuery returns no matcher if there are only positions.
-func eraseQuery(r *sdk.EraseRequest) (broker.Erase, *rowformat.Matcher, error) {
-	q := broker.Erase{Stream: r.Stream, Topic: r.Topic, Positions: r.Positions, Reference: r.Reference, DryRun: r.DryRun}
+// eraseQuery builds the matcher, unless there are only positions.
+func eraseQuery(r *sdk.EraseRequest, newDecoder func() rowformat.RecordDecoder) (broker.Erase, error) {
+	q := broker.Erase{Stream: r.Stream, Topic: r.Topic, Positions: r.Positions, Reference: r.Reference, KeepReviewed: r.KeepReviewed, DryRun: r.DryRun}
 	if prefix := r.Prefix; r.AllStreams || prefix != "" {
 		q.Prefix = &prefix
 	}
-	if len(r.Positions) > rowformat.MaxMatchValues {
-		return q, nil, fmt.Errorf("%w: one request can have %d positions; split them", broker.ErrInvalid, rowformat.MaxMatchValues)
+	criteria, err := criteriaOf(r)
+	if err != nil {
+		return q, fmt.Errorf("%w: %w", broker.ErrInvalid, err)
 	}
-	criteria := rowformat.Criteria{Where: r.Where, Contains: r.Contains, Combine: rowformat.Any}
+	if criteria.Empty() {
+		return q, nil
+	}
+	if err := checkPlaceholders(r); err != nil {
+		return q, err
+	}
+	matcher, err := rowformat.NewMatcher(criteria)
+	if errors.Is(err, rowformat.ErrCombine) {
+		return q, fmt.Errorf("%w: where has different paths; set all if a row must match each of them, or any if one is enough", broker.ErrInvalid)
+	}
+	if err != nil {
+		return q, fmt.Errorf("%w: %w", broker.ErrInvalid, err)
+	}
+	matcher.SetDecoders(newDecoder)
+	q.NewMatch, q.Values, q.Digest = matcher.NewEraseMatch, matcher.Values(), digestOf(r)
+	q.Fields, q.Judge = fieldsOf(r, matcher), refuseBroadValues(r)
+	q.HasKeys, q.ByKeyOnly = len(r.Keys) > 0, criteria.OnlyKeys()
+	return q, nil
+}
+
+func criteriaOf(r *sdk.EraseRequest) (rowformat.Criteria, error) {
+	criteria := rowformat.Criteria{Where: r.Where, Contains: r.Contains, Substring: r.Substring}
+	switch {
+	case len(r.Positions) > rowformat.MaxMatchValues:
+		return criteria, fmt.Errorf("one request can have %d positions; split them", rowformat.MaxMatchValues)
+	case r.All && r.Any:
+		return criteria, errors.New("all and any exclude each other; choose one")
+	case r.All && len(r.Positions) > 0:
+		return criteria, errors.New("a position erases its row whatever that has, so it cannot be combined with all; send two requests")
+	case r.Substring && len(r.Contains) == 0:
+		return criteria, errors.New("substring applies only to contains; give a text, or leave it out")
+	case r.All:
+		criteria.Combine = rowformat.All
+	case r.Any:
+		criteria.Combine = rowformat.Any
+	}
 	for _, key := range r.Keys {
 		criteria.Keys = append(criteria.Keys, []byte(key))
 	}
-	if criteria.Empty() {
-		return q, nil, nil
-	}
-	matcher, err := rowformat.NewMatcher(criteria)
-	if err != nil {
-		return q, nil, fmt.Errorf("%w: %w", broker.ErrInvalid, err)
-	}
-	q.NewMatch = func() streamops.Match { return matcher.Clone().Match }
-	q.HasKeys, q.ByKeyOnly = len(r.Keys) > 0, criteria.OnlyKeys()
-	return q, matcher, nil
+	return criteria, nil
 }

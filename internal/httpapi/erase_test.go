@@ -1,8 +1,11 @@
 package httpapi
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -11,7 +14,10 @@ import (
 	"time"
 
 	sdk "github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/formatlevel"
+	"github.com/strandline/strandline/internal/harness/sitetest"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -72,26 +78,100 @@ func TestEraseErrorsQuoteNoValue(t *testing.T) {
 
 func TestLongErasureKeepsItsConnectionAlive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		handler := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			stop := keepAlive(w, keepAliveEvery)
-			time.Sleep(time.Hour + time.Second)
-			if stop() {
-				_ = json.NewEncoder(w).Encode(map[string]problem{"error": {Status: http.StatusServiceUnavailable, Code: "store-unavailable"}})
-			}
-		})
 		w := httptest.NewRecorder()
-		handler(w, nil)
-		if spaces := strings.IndexByte(w.Body.String(), '{'); spaces != 360 {
-			t.Errorf("%d spaces in an hour", spaces)
-		}
-		c, err := sdk.New(sdk.Config{URL: "http://localhost", HTTP: &http.Client{Transport: InProcess{Handler: handler}}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := c.Erase(t.Context(), sdk.EraseRequest{Stream: "s", Contains: []string{"x"}}); !errors.Is(err, sdk.ErrUnavailable) {
-			t.Errorf("got %v", err)
+		stop := (&eraseResponse{w: w, contentType: jsonType}).keepAlive()
+		time.Sleep(time.Hour + time.Second)
+		stop()
+		if w.Body.String() != strings.Repeat(" ", 360) {
+			t.Errorf("%d bytes in an hour", w.Body.Len())
 		}
 	})
+}
+
+func TestErasureThatFailsLateBreaksOff(t *testing.T) {
+	t.Parallel()
+	s := &server{Deps: Deps{Broker: broker.Parts{}.New(broker.RoleWriter, broker.Options{}), Logger: discard()}}
+	for cause, want := range map[error]error{objstore.ErrUnavailable: sdk.ErrUnavailable, broker.ErrUnchecked: sdk.ErrUnchecked} {
+		server, _ := serveBoth(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			response := &eraseResponse{w: w, contentType: jsonType}
+			s.finishErasure(response, r, &sdk.Erased{Receipt: "r", Unchecked: 1}, cmp.Or(response.write([]byte{' '}), cause))
+		}))
+		request := sitetest.Must(http.NewRequestWithContext(t.Context(), http.MethodPost, server.URL, nil))(t)
+		plain := sitetest.Must(server.Client().Do(request))(t)
+		if body, err := io.ReadAll(plain.Body); errors.Join(err, plain.Body.Close()) == nil {
+			t.Errorf("%v: the response ends like a success: %s", cause, body)
+		}
+		got, err := sitetest.Must(sdk.New(sdk.Config{URL: server.URL}))(t).Erase(t.Context(), sdk.EraseRequest{Stream: "s", Contains: []string{"x"}})
+		if hasResult := got.Receipt == "r"; !errors.Is(err, want) || hasResult != errors.Is(want, sdk.ErrUnchecked) {
+			t.Errorf("%v: got %+v, %v", cause, got, err)
+		}
+	}
+}
+
+// fillPeople stores ten rows of different people in one stream.
+func (x *teams) fillPeople() {
+	x.near.site.must(formatlevel.Upgrade(x.t.Context(), x.near.site.cat))
+	var rows strings.Builder
+	for i := range 10 {
+		fmt.Fprintf(&rows, `{"tenant":"t%d","phone":"555-010%d","mail":"%sann@example.com","country":"Norway"}`+"\n", i%2, i, strings.Repeat("j", i))
+	}
+	x.want(200, "root", "POST /v1/streams/people/rows", rows.String(), "Content-Type", "text/plain")
+}
+
+func (x *teams) erasureProblem(status int, fields string) (p problem) {
+	x.t.Helper()
+	x.near.site.must(json.Unmarshal([]byte(x.want(status, "root", postErasure, `{"stream":"people",`+fields+`}`)), &p))
+	return p
+}
+
+func TestEraseRefusesValuesThatIdentifyNobody(t *testing.T) {
+	x := newTeams(t)
+	x.fillPeople()
+	for fields, want := range map[string]sdk.RefusedValue{
+		`"contains":"-"`:                           {List: "contains"},
+		`"contains":["phone","555-0103"]`:          {List: "contains"},
+		`"contains":["555-0103","norway"]`:         {List: "contains", Index: 1},
+		`"where":{"phone":["555-0103","NULL"]}`:    {List: "where", Path: "phone", Index: 1},
+		`"where":{"country":["Sweden","Norway"]}`:  {List: "where", Path: "country", Index: 1},
+		`"contains":["a1","555"],"substring":true`: {List: "contains", Index: 1},
+	} {
+		p := x.erasureProblem(400, fields)
+		if p.Value == nil || p.Value.List != want.List || p.Value.Path != want.Path || p.Value.Index != want.Index {
+			t.Errorf("%s: %s", fields, p.Detail)
+		}
+	}
+	if p := x.erasureProblem(400, `"where":{"tenant":"t1","phone":"555-0103"}`); !strings.Contains(p.Detail, "all") {
+		t.Errorf("several paths: %s", p.Detail)
+	}
+	x.erasureProblem(400, `"where":{"Phone":"555-0103"}`)
+	for fields, want := range map[string]string{
+		`"where":{"country":"Norway"}`:                                              `"rows":10,`,
+		`"all":true,"where":{"tenant":"t1","phone":["555-0102","555-0103"]}`:        `"matches":{"where":{"phone":[0,1],"tenant":[1]}},"unmatched_values":1`,
+		`"any":true,"where":{"tenant":"t1","phone":"555-0102"},"contains":"nobody"`: `"matches":{"where":{"phone":[1],"tenant":[5]},"contains":[0]}`,
+	} {
+		if got := x.want(200, "root", postErasure, `{"stream":"people","dry_run":true,`+fields+`}`); !strings.Contains(got, want) {
+			t.Errorf("%s: %s", fields, got)
+		}
+	}
+}
+
+func TestEraseFailsWithItsResultIfRowsAreUncertain(t *testing.T) {
+	x := newTeams(t)
+	x.fillPeople()
+	shown := x.want(200, "root", postErasure, `{"stream":"people","contains":"ann@example.com","dry_run":true,"show_rows":true}`)
+	if strings.Count(shown, `"verdict":"matched"`) != 1 || strings.Count(shown, `"verdict":"uncertain"`) != 9 || !strings.Contains(shown, `{"error":`) {
+		t.Errorf("the dry run shows %s", shown)
+	}
+	x.want(403, "only-admin", postErasure, `{"stream":"people","contains":"ann","dry_run":true,"show_rows":true}`)
+
+	p := x.erasureProblem(409, `"contains":"ann@example.com","reference":"T-1"`)
+	if got := p.Result; p.Code != "unchecked-rows" || got.Rows != 1 || got.Uncertain != 9 || len(got.UncheckedSample) != 9 || got.Receipt == "" {
+		t.Fatalf("%+v with %+v", p, got)
+	}
+	got := x.want(200, "root", postErasure, `{"stream":"people","contains":"ann@example.com","reference":"T-1","keep_reviewed":true}`)
+	if !strings.Contains(got, `"unchecked":0,"reviewed":9`) || !strings.Contains(got, p.Result.Receipt) {
+		t.Errorf("the review: %s", got)
+	}
 }
 
 func FuzzEraseRequest(f *testing.F) {
@@ -105,6 +185,6 @@ func FuzzEraseRequest(f *testing.F) {
 		if !json.Valid([]byte(body)) {
 			t.Fatal("invalid JSON was accepted")
 		}
-		_, _, _ = eraseQuery(&r) // it must not panic
+		_, _ = eraseQuery(&r.EraseRequest, nil) // it must not panic
 	})
 }

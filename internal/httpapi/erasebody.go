@@ -19,22 +19,28 @@ import (
 // maxEraseBodyBytes fits rowformat.MaxMatchBytes in base64, and the punctuation of the most values.
 const maxEraseBodyBytes = 64 << 20
 
-func readEraseRequest(w http.ResponseWriter, r *http.Request) (sdk.EraseRequest, error) {
+// eraseBody is a request, whose Show the route sets.
+type eraseBody struct {
+	sdk.EraseRequest
+	showRows bool
+}
+
+func readEraseRequest(w http.ResponseWriter, r *http.Request) (eraseBody, error) {
 	if err := mustBeJSON(r.Header); err != nil {
-		return sdk.EraseRequest{}, err
+		return eraseBody{}, err
 	}
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxEraseBodyBytes))
 	if err != nil {
-		return sdk.EraseRequest{}, fmt.Errorf("%w: read the body: %w", broker.ErrInvalid, err)
+		return eraseBody{}, fmt.Errorf("%w: read the body: %w", broker.ErrInvalid, err)
 	}
 	request, err := parseEraseRequest(body)
 	if err != nil {
-		return sdk.EraseRequest{}, fmt.Errorf("%w: %w", broker.ErrInvalid, err)
+		return eraseBody{}, fmt.Errorf("%w: %w", broker.ErrInvalid, err)
 	}
 	return request, nil
 }
 
-func parseEraseRequest(body []byte) (r sdk.EraseRequest, _ error) {
+func parseEraseRequest(body []byte) (r eraseBody, _ error) {
 	if rowformat.CheckObject(body) != nil {
 		return r, errors.New(`the body is not a JSON object; send one like {"prefix": "events/", "where": {"customer.id": ["42"]}}`)
 	}
@@ -51,7 +57,7 @@ func parseEraseRequest(body []byte) (r sdk.EraseRequest, _ error) {
 	return r, nil
 }
 
-func setEraseField(r *sdk.EraseRequest, name string, value []byte) (err error) {
+func setEraseField(r *eraseBody, name string, value []byte) (err error) {
 	switch name {
 	case "stream":
 		r.Stream, err = jsonString(value)
@@ -63,9 +69,17 @@ func setEraseField(r *sdk.EraseRequest, name string, value []byte) (err error) {
 	case "reference":
 		r.Reference, err = jsonString(value)
 	case "dry_run":
-		if r.DryRun = string(value) == "true"; !r.DryRun && string(value) != "false" {
-			err = errors.New("use true or false")
-		}
+		r.DryRun, err = jsonBool(value)
+	case "show_rows":
+		r.showRows, err = jsonBool(value)
+	case "keep_reviewed":
+		r.KeepReviewed, err = jsonBool(value)
+	case "substring":
+		r.Substring, err = jsonBool(value)
+	case "all":
+		r.All, err = jsonBool(value)
+	case "any":
+		r.Any, err = jsonBool(value)
 	case "where":
 		r.Where, err = parseWhere(value)
 	case "contains":
@@ -77,12 +91,20 @@ func setEraseField(r *sdk.EraseRequest, name string, value []byte) (err error) {
 	case "positions":
 		r.Positions, err = appendValues(nil, value)
 	default:
-		return errors.New("the body has an unknown field; use stream, prefix, topic, where, contains, keys, keys_base64, positions, reference and dry_run")
+		return errors.New("the body has an unknown field; use stream, prefix, topic, where, contains, keys, keys_base64, positions, " +
+			"substring, all, any, reference, keep_reviewed, dry_run and show_rows")
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	return nil
+}
+
+func jsonBool(value []byte) (bool, error) {
+	if text := string(value); text == "true" || text == "false" {
+		return text == "true", nil
+	}
+	return false, errors.New("use true or false")
 }
 
 func jsonString(value []byte) (text string, _ error) {

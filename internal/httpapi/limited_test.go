@@ -41,7 +41,7 @@ func newTeams(t *testing.T) *teams {
 		scopes string
 		limits access.Limits
 	}{
-		"root": {scopes: all}, "viewer": {scopes: "view"},
+		"root": {scopes: all}, "viewer": {scopes: "view"}, "only-admin": {scopes: "admin"},
 		"a": {all, access.Limits{Streams: own}}, "a-rotated": {all, access.Limits{Streams: own}},
 		"a-app": {all, access.Limits{Streams: own, Cursors: access.Prefixes{"app-"}}},
 		"b":     {all, access.Limits{Streams: access.Prefixes{"b/"}}},

@@ -514,17 +514,20 @@ paths:
       description: >-
         Covers every row that was acknowledged before the request. Once it has succeeded, no new read returns those rows.
         The values are never stored or logged. It has no time limit and can be repeated.
-        After 10 seconds it sends status 200 and then a space every 10 seconds, so check the body for error.
+        Only certain matches are deleted. If rows that may match remain, it fails with unchecked-rows, and the problem has the result.
+        After 10 seconds, or with the first shown row, it sends status 200, and then a space every 10 seconds.
+        A later failure arrives as error, and breaks the response off.
       requestBody:
         required: true
         content:
           application/json: {schema: {$ref: "#/components/schemas/EraseRequest"}}
       responses:
         "200":
-          description: The result, or the error of a long request. If unchecked is not 0, rows that match may remain.
+          description: 'The result, or the error of a long request. With show_rows, a line {"row": FoundRow} for each row precedes it.'
           headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
           content:
             application/json: {schema: {$ref: "#/components/schemas/Erased"}}
+            application/x-ndjson: {schema: {type: string}}
         default: {$ref: "#/components/responses/problem"}
   /v1/exports:
     post:
@@ -2136,7 +2139,7 @@ components:
         streams: {type: array, minItems: 1, maxItems: 1000, items: {type: string}}
     EraseRequest:
       type: object
-      description: Give one of stream, prefix and topic. A row is erased if any value matches. The limit is a million values and 32 MiB.
+      description: Give one of stream, prefix and topic. A row is erased if any value certainly matches. The limit is a million values and 32 MiB.
       additionalProperties: false
       properties:
         stream: {type: string}
@@ -2146,12 +2149,30 @@ components:
           type: object
           description: The values of each dotted path in a JSON payload. "42" matches that string and that number.
           additionalProperties: {type: array, items: {type: string}}
-        contains: {type: array, items: {type: string}, description: "Texts to find in any case, in the payload, key, headers and transaction ID."}
+        contains: {type: array, items: {type: string}, description: "Whole values to find in any case, in the payload, key, headers and transaction ID."}
+        substring: {type: boolean, description: "Contains also matches a part of a longer address, number or word."}
+        all: {type: boolean, description: "A row must match each path of where, and contains and keys if they are given. Several paths need all or any."}
+        any: {type: boolean, description: One of the paths is enough.}
         keys: {type: array, items: {type: string}, description: Exact keys of Kafka records.}
         keys_base64: {type: array, items: {type: string}}
         positions: {type: array, items: {type: string}, description: "Positions or tokens in the stream, or PARTITION:OFFSET in the topic."}
         reference: {type: string, description: Stored in the receipt. A repeated request with the same reference continues its receipt.}
+        keep_reviewed:
+          type: boolean
+          description: Add it to a request that has failed with unchecked-rows, to record that those rows were reviewed and are kept. It needs the receipt's reference or ID as reference.
         dry_run: {type: boolean}
+        show_rows: {type: boolean, description: "With dry_run, returns the rows that would be deleted and the uncertain ones. It needs the scope read too."}
+    FoundRow:
+      type: object
+      required: [verdict, stream, position, text]
+      additionalProperties: false
+      properties:
+        verdict: {type: string, enum: [matched, superseded, uncertain]}
+        reason: {type: string, description: Why the row is uncertain.}
+        stream: {type: string}
+        position: {type: string, description: EPOCH.SEQ}
+        text: {type: string, description: "The first 64 KiB of the key, headers and payload, with control characters escaped."}
+    RowsPerValue: {type: array, items: {type: integer}}
     Erased:
       type: object
       additionalProperties: false
@@ -2161,10 +2182,21 @@ components:
         streams: {type: integer}
         selected_streams: {type: integer, description: Streams that were searched.}
         limited_to: {type: array, items: {type: string}, description: The prefixes that were searched if the token covers only a part of the selection.}
-        missing_fields: {type: array, items: {type: string}, description: Paths of where that no searched row has.}
+        missing_fields: {type: array, items: {type: string}, description: Paths of where that only unchecked rows can have.}
+        matches:
+          type: object
+          description: The number of rows that each value has certainly matched, arranged like the request. keys has keys and keys_base64, in the order of the body.
+          additionalProperties: false
+          properties:
+            where: {type: object, additionalProperties: {$ref: "#/components/schemas/RowsPerValue"}}
+            contains: {$ref: "#/components/schemas/RowsPerValue"}
+            keys: {$ref: "#/components/schemas/RowsPerValue"}
+        unmatched_values: {type: integer, description: Values that have matched no row.}
         refusal: {type: string, description: Set in a dry run if deletion protection would refuse the erasure.}
         searched: {type: integer}
-        unchecked: {type: integer, description: Rows that could not be read or parsed.}
+        unchecked: {type: integer, description: "Rows that may match, and were kept. The sample has up to 1,000 ranges."}
+        uncertain: {type: integer, description: "Those of them that were read. The others are damaged, or outside the log."}
+        reviewed: {type: integer, description: Rows that were kept because of keep_reviewed. They are not unchecked.}
         unchecked_sample:
           type: array
           items:
@@ -2177,14 +2209,16 @@ components:
               last: {$ref: "#/components/schemas/Position"}
               rows: {type: integer}
               reason: {type: string}
-        missing: {type: integer, description: Positions that name no readable row.}
+        missing: {type: integer, description: Positions whose rows were erased or deleted earlier.}
         missing_sample: {type: array, items: {type: string}}
         dry_run: {type: boolean}
         receipt: {type: string, description: The receipt's ID.}
         receipt_rows: {type: integer, description: Includes the rows of earlier requests with the same receipt.}
         reference: {type: string}
-        state: {type: string, enum: [pending, complete]}
+        state: {type: string, enum: [pending, complete, partial]}
         deadline: {type: string, format: date-time}
+        partial: {type: boolean, description: "The receipt has gaps, and will not end as complete until they are closed."}
+        row: {$ref: "#/components/schemas/FoundRow"}
         error: {$ref: "#/components/schemas/Problem"}
     PurgeRecord:
       type: object
@@ -2375,6 +2409,7 @@ components:
             - topic-exists
             - trimmed
             - unauthenticated
+            - unchecked-rows
             - unpublished-rows
             - unsupported-encoding
             - unsupported-media-type
@@ -2394,6 +2429,16 @@ components:
         stream: {type: string, description: "If a request to several streams fails, the stream whose error this is."}
         shards: {type: integer, description: "If every append of a request failed, the number of shards."}
         results: {type: array, items: {type: object}, description: "If every append of a request without key_field failed, an object with the error of each."}
+        result: {$ref: "#/components/schemas/Erased"}
+        value:
+          description: The value because of which an erasure is refused (invalid-request).
+          type: object
+          required: [list, index, reason]
+          properties:
+            list: {type: string, enum: [contains, keys, where]}
+            path: {type: string}
+            index: {type: integer, description: Counts from 0.}
+            reason: {type: string}
         not_applied:
           description: The request had no effect, because it never reached the shard's owner (lease-lost) or exceeded its token's limits (rate-limited).
           type: boolean

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	sdk "github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/groups"
@@ -54,6 +55,9 @@ type problem struct {
 	// Shards and Results are those of a request in which every append failed.
 	Shards  uint32         `json:"shards,omitempty"`
 	Results []appendResult `json:"results,omitempty"`
+	// Result is that of an erasure (code unchecked-rows), and Value is one that it refuses.
+	Result *sdk.Erased       `json:"result,omitempty"`
+	Value  *sdk.RefusedValue `json:"value,omitempty"`
 	// RequestID is the answer's X-Request-Id.
 	RequestID string `json:"request_id,omitempty"`
 }
@@ -95,6 +99,7 @@ var kinds = []struct {
 	{broker.ErrNoReceipt, http.StatusNotFound, "no-such-receipt"},
 	{topics.ErrNoTopic, http.StatusNotFound, "no-such-topic"},
 	{broker.ErrNoTopic, http.StatusNotFound, "no-such-topic"},
+	{broker.ErrUnchecked, http.StatusConflict, "unchecked-rows"},
 	{erasure.ErrTooMany, http.StatusBadRequest, "invalid-request"},
 	{topics.ErrTopicExists, http.StatusConflict, "topic-exists"},
 	{topics.ErrTopicDeleting, http.StatusConflict, "topic-deleting"},
@@ -223,6 +228,7 @@ func problemOf(err error) problem {
 	if left := firstLeft(err); left != (segment.Pos{}) {
 		p.First, p.From = &left.Seq, left.String()
 	}
+	p.addErasure(err)
 	return p
 }
 

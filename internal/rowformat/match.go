@@ -251,15 +251,6 @@ func (m *Matcher) Test(row *segment.Row, partition bool) Result {
 	return result
 }
 
-// Match is Test for a caller that needs no hits. An error means that the row is uncertain.
-func (m *Matcher) Match(row *segment.Row, partition bool) (bool, error) {
-	result := m.Test(row, partition)
-	if result.Verdict == Uncertain {
-		return false, errors.New(result.Reason)
-	}
-	return result.Verdict == Matched, nil
-}
-
 func (m *Matcher) searchKey(key []byte) {
 	if len(key) == 0 || len(m.criteria.Keys) == 0 {
 		return

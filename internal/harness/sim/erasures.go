@@ -64,9 +64,12 @@ func (p *process) eraseAt(ctx context.Context, session *broker.Session, q *erasu
 		p.sim.check.violated(ruleStart, "%s: %v", p.name, err)
 		return err
 	}
-	erased, err := session.Erase(ctx, broker.Erase{Stream: q.stream, NewMatch: func() streamops.Match {
-		return p.sim.cfg.Hooks.match(matcher.Clone().Match)
+	erased, err := session.Erase(ctx, broker.Erase{Stream: q.stream, Values: matcher.Values(), NewMatch: func() streamops.Match {
+		return p.sim.cfg.Hooks.match(matcher.NewEraseMatch())
 	}})
+	if errors.Is(err, broker.ErrUnchecked) { // the checker judges the result
+		err = nil
+	}
 	p.hit("erase " + kindOf(err))
 	if err == nil && p.alive() {
 		p.sim.check.erasureSucceeded(q, erasureResult{erased.Receipt.ID, erased.Unchecked, erased.Sample})
@@ -120,6 +123,19 @@ func (s *Sim) startErasingRecords() {
 	})
 }
 
+// resultOfErasure also finds the result in a problem, and in the error that ends a long response.
+func resultOfErasure(body []byte) (result erasureResult, _ error) {
+	type problem struct {
+		Result *erasureResult `json:"result"`
+	}
+	failure := struct {
+		problem
+		Error problem `json:"error"`
+	}{problem{&result}, problem{&result}}
+	err := errors.Join(json.Unmarshal(body, &result), json.Unmarshal(body, &failure))
+	return result, err
+}
+
 // erase sends one request for all streams to any writer, and repeats it after a failure.
 func (c *httpClient) erase() {
 	k, prefix := c.p.sim.check, streamNames[0]
@@ -132,11 +148,15 @@ func (c *httpClient) erase() {
 			Contains []string `json:"contains"`
 		}{prefix, q.texts()})
 		r := c.send(http.MethodPost, "erasures", string(body), http.Header{"Content-Type": {"application/json"}})
-		if c.outcome("erase", &r, "unpublished-rows") != "fine" {
-			return errors.New(r.end.Code)
+		refusals := []string{"unpublished-rows", "unchecked-rows"}
+		if strings.Contains(r.end.Detail, "no stream has the prefix") { // they were forgotten, or lost before their upload
+			refusals = append(refusals, "invalid-request")
 		}
-		var result erasureResult
-		if err := json.Unmarshal(r.body, &result); err != nil {
+		if code := c.outcome("erase", &r, refusals...); code != "fine" && code != "unchecked-rows" {
+			return errors.New(code)
+		}
+		result, err := resultOfErasure(r.body)
+		if err != nil {
 			k.violated(ruleResponse, "%s: the result of an erasure: %v", c.p.name, err)
 			return err
 		}

@@ -39,9 +39,10 @@ func erasurePlants() []Plant {
 			cfg.localOnly, cfg.SegmentAge = true, 20*time.Second
 		}),
 		plant("it matches other rows too", []Rule{ruleErasedOnly, "I7", ruleSkipped}, Hooks{Match: func(match streamops.Match) streamops.Match {
-			return func(row *segment.Row, partition bool) (bool, error) {
-				matches, err := match(row, partition)
-				return matches || row.Seq%5 == 0, err
+			return func(row *segment.Row, partition bool) streamops.Verdict {
+				v := match(row, partition)
+				v.Matches = v.Matches || row.Seq%5 == 0
+				return v
 			}
 		}}),
 		plant("an older value of the key stays", read, above(func(_ string, c catalog.Catalog) catalog.Catalog {

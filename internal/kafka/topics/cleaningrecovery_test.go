@@ -97,7 +97,7 @@ func TestSalvageRepeatsNoRetryThatWasErased(t *testing.T) {
 				x.Must(w.appendPair("b=secret", c.erased))
 				x.Must(w.appendPair("c=1", c.next))
 				x.Must(w.Log.Flush(t.Context()))
-				w.mustErase(t, containing("secret", broker.Erase{Topic: "orders"}))
+				w.eraseUnchecked(t, containing("secret", broker.Erase{Topic: "orders"}))
 				time.Sleep(time.Hour)
 				x.Audit()
 				result, err := localtier.SalvageWith(t.Context(), q, localtier.SalvageOptions{Catalog: x.Cat, Classes: x.Classes, Shards: 1, DryRun: true})

@@ -28,19 +28,33 @@ import (
 // containing completes a request for the payloads with a text. It cannot tell for the payload "?".
 func containing(text string, q broker.Erase) broker.Erase {
 	q.NewMatch = func() streamops.Match {
-		return func(row *segment.Row, _ bool) (bool, error) {
+		return func(row *segment.Row, _ bool) streamops.Verdict {
 			if string(row.Payload) == "?" {
-				return false, errors.New("cannot tell")
+				return streamops.Verdict{Doubt: "cannot tell"}
 			}
-			return bytes.Contains(row.Payload, []byte(text)), nil
+			if !bytes.Contains(row.Payload, []byte(text)) {
+				return streamops.Verdict{}
+			}
+			return streamops.Verdict{Matches: true, Values: []int{0}}
 		}
 	}
+	q.Values = 1
 	return q
 }
 
 func (s *Session) mustErase(t *testing.T, q broker.Erase) broker.Erased {
 	t.Helper()
 	return sitetest.Must(s.caller.Erase(t.Context(), q))(t)
+}
+
+// eraseUnchecked expects rows that may match to remain.
+func (s *Session) eraseUnchecked(t *testing.T, q broker.Erase) broker.Erased {
+	t.Helper()
+	got, err := s.caller.Erase(t.Context(), q)
+	if !errors.Is(err, broker.ErrUnchecked) {
+		t.Fatalf("got %+v, %v; want ErrUnchecked", got, err)
+	}
+	return got
 }
 
 func (w *topicWriter) appendWords(stream, words string) {
@@ -106,12 +120,12 @@ func TestEraseCoversEveryEpochAndUnpublishedRows(t *testing.T) {
 		w.appendWords("e/0", "?")
 
 		q := containing("ann", broker.Erase{Prefix: new("e/"), Reference: "T-1", DryRun: true})
-		if got := w.mustErase(t, q); got.Rows != 27 || got.Streams != 9 || got.Searched != 46 || got.Receipt.ID != "" {
+		if got := w.eraseUnchecked(t, q); got.Rows != 27 || got.Streams != 9 || got.Searched != 46 || got.Receipt.ID != "" {
 			t.Fatalf("dry run: %+v", got)
 		}
 		x.wantErasedWords("e/0", "")
 		q.DryRun = false
-		got := w.mustErase(t, q)
+		got := w.eraseUnchecked(t, q)
 		if got.Rows != 27 || got.Unchecked != 1 || got.Sample[0].Stream != "e/0" || got.Receipt.Unchecked != 1 {
 			t.Fatalf("%+v", got)
 		}
@@ -119,7 +133,7 @@ func TestEraseCoversEveryEpochAndUnpublishedRows(t *testing.T) {
 			x.wantErasedWords(fmt.Sprint("e/", i), "ann1 ann2 ann3")
 		}
 		x.wantErasedWords("elsewhere", "")
-		if again := w.mustErase(t, q); again.Rows != 0 || again.Receipt.ID != got.Receipt.ID {
+		if again := w.eraseUnchecked(t, q); again.Rows != 0 || again.Receipt.ID != got.Receipt.ID {
 			t.Fatalf("repeated: %+v", again)
 		}
 		x.wantOneReceipt(27)
@@ -139,7 +153,7 @@ func TestEraseSearchesEachRowOfALongStreamOnce(t *testing.T) {
 		x.Reshard(2)
 		w = x.start()
 		w.appendWords("s", strings.Repeat("ann bob ann ", 23_001))
-		if got := w.mustErase(t, containing("ann", broker.Erase{Stream: "s"})); got.Rows != 46_003 || got.Searched != 69_004 {
+		if got := w.mustErase(t, containing("ann", broker.Erase{Stream: "s"})); got.Rows != 46_003 || got.Searched != 69_004 || got.Values[0].Rows != 46_003 {
 			t.Fatalf("%+v", got)
 		}
 	})
@@ -152,19 +166,36 @@ func TestEraseByPosition(t *testing.T) {
 		w.appendWords("between", "x")
 		w.appendWords("s", "c d")
 		token := segment.Token{Epoch: 1, Term: w.Log.Term(0), Seq: 4}.String()
-		got := w.mustErase(t, broker.Erase{Stream: "s", Positions: []string{token, "2", "1.3", "1.2", "9"}})
-		if got.Rows != 2 || !slices.Equal(got.MissingSample, []string{"1.3", "1.9"}) {
+		refuses := func(q broker.Erase, place string) {
+			t.Helper()
+			if _, err := w.caller.Erase(t.Context(), q); !errors.Is(err, broker.ErrInvalid) || !strings.Contains(err.Error(), place) {
+				t.Fatalf("%v: got %v", q.Positions, err)
+			}
+		}
+		refuses(broker.Erase{Stream: "s", Positions: []string{"1", "1.3"}}, "1.3") // of another stream
+		refuses(broker.Erase{Stream: "s", Positions: []string{"1", "9"}}, "1.9")
+		x.wantErasedWords("s", "")
+		if got := w.mustErase(t, broker.Erase{Stream: "s", Positions: []string{token, "2", "1.2"}}); got.Rows != 2 {
 			t.Fatalf("%+v", got)
+		}
+		if got := w.mustErase(t, broker.Erase{Stream: "s", Positions: []string{"2"}}); got.Rows != 0 || !slices.Equal(got.MissingSample, []string{"1.2"}) {
+			t.Fatalf("a position that was erased before: %+v", got)
 		}
 		x.wantErasedWords("s", "b c")
 		x.wantErasedWords("between", "")
 
 		w.create("orders", 2)
-		w.produceKeyed(nil, "a0 a1 a2")
-		if got = w.mustErase(t, broker.Erase{Topic: "orders", Positions: []string{"0:1", "0:3", "1:0"}}); got.Missing != 2 {
-			t.Fatalf("%+v", got)
+		w.produceKeyed(nil, "a0 a1 a2 a3")
+		refuses(broker.Erase{Topic: "orders", Positions: []string{"0:1", "0:4"}}, "0:4")
+		refuses(broker.Erase{Topic: "orders", Positions: []string{"0:1", "1:0"}}, "1:0")
+		w.mustErase(t, broker.Erase{Topic: "orders", Positions: []string{"0:1", "0:3"}})
+		for _, erased := range []string{"0:1", "0:3"} {
+			if got := w.mustErase(t, broker.Erase{Topic: "orders", Positions: []string{erased}}); got.Missing != 1 {
+				t.Fatalf("%s: %+v", erased, got)
+			}
 		}
-		x.wantErasedWords(orders0Stream, "a1") // the topic is not compacted
+		refuses(broker.Erase{Topic: "orders", Positions: []string{"0:4"}}, "0:4")
+		x.wantErasedWords(orders0Stream, "a1 a3") // the topic is not compacted
 	})
 }
 
@@ -199,7 +230,7 @@ func TestEraseFindsCleanedValuesThatASlotStillHas(t *testing.T) {
 		w.produceKeyed(nil, "c1 a1X b1 d1 a2 b2X d2")
 		x.Must(w.Log.Flush(t.Context()))
 		x.keepOnly(1, 1<<20, []int64{0, 4, 5, 6})
-		if got := w.mustErase(t, containing("X", broker.Erase{Topic: "orders"})); got.Rows != 2 || got.Superseded != 1 {
+		if got := w.mustErase(t, containing("X", broker.Erase{Topic: "orders"})); got.Rows != 2 || got.Superseded != 1 || got.Values[0].Rows != 2 {
 			t.Fatalf("%+v", got)
 		}
 		var left []string
@@ -241,7 +272,7 @@ func TestEraseReportsDamageAndContinues(t *testing.T) {
 				}
 				bad := x.refsOf("e/1")[1]
 				damage(x, bad.Key)
-				got := w.mustErase(t, containing("ann", broker.Erase{Prefix: new("e/")}))
+				got := w.eraseUnchecked(t, containing("ann", broker.Erase{Prefix: new("e/")}))
 				if got.Rows != 4 || got.Searched != 8 || got.Unchecked != 4 || got.Sample[0].First != bad.FirstPos() || got.Sample[0].Last != bad.LastPos() {
 					t.Fatalf("%+v", got)
 				}
@@ -262,6 +293,7 @@ func TestEraseRefusals(t *testing.T) {
 		refuses(w.Session, broker.ErrNoStream, broker.Erase{Stream: "none"})
 		refuses(w.Session, broker.ErrNoTopic, broker.Erase{Topic: "none"})
 		refuses(w.Session, broker.ErrInvalid, broker.Erase{Prefix: new("orders")})
+		refuses(w.Session, broker.ErrInvalid, broker.Erase{Prefix: new("misspelt/")})
 		refuses(w.Session, broker.ErrInvalid, broker.Erase{Stream: "s", Topic: "orders"})
 		refuses(w.Session, broker.ErrInvalid, broker.Erase{Topic: "orders", Positions: []string{"1:0"}})
 		refuses(w.Session, streamops.ErrInvalid, broker.Erase{Stream: "s", HasKeys: true})
@@ -280,7 +312,7 @@ func TestEraseRefusals(t *testing.T) {
 		if records := sitetest.Must(catalog.AllState(t.Context(), x.Cat, "erasure/"))(t); len(records) > 0 {
 			t.Fatalf("a refusal has stored %s", records[0].Key)
 		}
-		if got := x.start().mustErase(t, containing("ann", broker.Erase{Stream: "s"})); got.Unchecked != 1 {
+		if got := x.start().eraseUnchecked(t, containing("ann", broker.Erase{Stream: "s"})); got.Unchecked != 1 {
 			t.Fatalf("the failover is not reported: %+v", got)
 		}
 	})

@@ -102,6 +102,8 @@ type Receipt struct {
 	// Events has the times of its requests' events, in Unix nanoseconds. A time identifies an event
 	// after it has lost its name, and after a rebuild. A purge adds the earlier deletes that it covers.
 	Events []int64 `json:"events,omitempty"`
+	// Named has hashes of the fields and positions that its requests have found; see HasFound.
+	Named []uint64 `json:"named,omitempty"`
 }
 
 // maxLinkedEvents bounds the size of a receipt whose request is repeated.
@@ -116,6 +118,22 @@ func (r *Receipt) LinkEvents(times ...int64) (added bool) {
 		}
 	}
 	return len(r.Events) > before
+}
+
+// HasFound reports whether its requests have found a selection, a field or positions, by their hash.
+// The rows may be gone since, so a request that names them again is no typing error.
+func (r *Receipt) HasFound(name uint64) bool {
+	hadRows := r.Rows > 0 || r.Kind != KindErase
+	return r.Selection == name && hadRows || slices.Contains(r.Named, name)
+}
+
+// addNamed keeps the newest hashes, and reports whether any was new.
+func (r *Receipt) addNamed(names []uint64) bool {
+	const maxNamed = 256
+	added := slices.DeleteFunc(slices.Clone(names), func(name uint64) bool { return slices.Contains(r.Named, name) })
+	r.Named = append(r.Named, added...)
+	r.Named = r.Named[max(0, len(r.Named)-maxNamed):]
+	return len(added) > 0
 }
 
 // Totals counts the pending receipts.

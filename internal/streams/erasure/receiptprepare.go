@@ -158,9 +158,9 @@ func (q *request) extend(ctx context.Context, state catalog.StateStore, t *Task)
 	}
 	after := before.union(&q.work)
 	sameWork := t.State == Pending && after.equal(&before) || t.State == Partial && q.addsNothing()
-	newEvents := t.LinkEvents(q.Events...)
+	newEvents, newNames := t.LinkEvents(q.Events...), t.addNamed(q.Named)
 	if sameWork && q.Rows+q.Superseded == 0 && len(gaps) == 0 && t.Unfinished == q.Unfinished {
-		if newEvents {
+		if newEvents || newNames {
 			return t.Save()
 		}
 		return nil, nil

@@ -7,17 +7,29 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/segment"
 )
 
 // maxListed is how many unchecked ranges, and how many missing positions, a search lists.
-const maxListed = 100
+const maxListed = 1000
 
-// Match tests a stored row, which may be of a topic's partition. An error means that it cannot tell,
-// and must quote nothing of the row.
-type Match func(row *segment.Row, partition bool) (bool, error)
+// Match tests a stored row, which may be of a topic's partition.
+type Match func(row *segment.Row, partition bool) Verdict
+
+// Verdict says whether a row matches, does not match, or is uncertain. Its slices are valid until the next row.
+type Verdict struct {
+	Matches bool
+	// Doubt is why a row is uncertain. It must quote nothing of the row.
+	Doubt string
+	// Opaque means that an uncertain row is binary and was not decoded, so it may have any field.
+	Opaque bool
+	// Values are the numbers of the values that match, and Names of those that are the name of a field in the row.
+	Values, Names []int
+}
+
+// ValueCount counts the rows that one value matches, and those in which it is the name of a field.
+type ValueCount struct{ Rows, Names uint64 }
 
 // Search selects the published rows to erase.
 type Search struct {
@@ -29,6 +41,8 @@ type Search struct {
 
 	// NewMatch is called once per goroutine. It is nil if only positions are given.
 	NewMatch func() Match
+	// Values is how many values the verdicts number.
+	Values int
 	// ByKeyOnly means that all records of a key match alike.
 	ByKeyOnly bool
 	// NeedsPartition refuses a selection without a partition.
@@ -38,7 +52,7 @@ type Search struct {
 	Offsets   map[string][]int64
 }
 
-// Unchecked is rows that may match, but could not be read or parsed. Rows is an estimate for a damaged range.
+// Unchecked is rows that may match, but are uncertain or could not be read. Rows is an estimate for a damaged range.
 type Unchecked struct {
 	Stream      string // empty if the rows can be of any stream of a shard
 	First, Last segment.Pos
@@ -57,9 +71,31 @@ type Findings struct {
 	// Unchecked counts the rows that may match, and Sample has the first of them.
 	Unchecked uint64
 	Sample    []Unchecked
+	// Of those, the Uncertain rows were read, and the Unseen ones are outside the log. The rest are damaged.
+	Uncertain, Unseen uint64
+	// Opaque counts the uncertain rows that could not be decoded.
+	Opaque uint64
+	// Values has the counts of each value.
+	Values []ValueCount
 	// Missing counts the given positions that name no readable row, and MissingSample has the first of them.
 	Missing       uint64
 	MissingSample []string
+	// Unknown counts those of them without a sign that they have ever named one.
+	Unknown      uint64
+	FirstUnknown string
+}
+
+// Unreadable counts the unchecked rows that are damaged or lost.
+func (f *Findings) Unreadable() uint64 { return f.Unchecked - f.Uncertain - f.Unseen }
+
+// AddUnseen counts rows that may match, but are outside the log. Other rows do not displace them from the sample.
+func (f *Findings) AddUnseen(unseen []Unchecked) {
+	for _, u := range unseen {
+		f.Unchecked += u.Rows
+		f.Unseen += u.Rows
+	}
+	f.Sample = slices.Concat(unseen, f.Sample)
+	f.Sample = f.Sample[:min(len(f.Sample), maxListed)]
 }
 
 // AddUnchecked counts rows that may match.
@@ -70,7 +106,11 @@ func (f *Findings) AddUnchecked(u Unchecked) {
 	}
 }
 
-func (f *Findings) addMissing(position string) {
+func (f *Findings) addMissing(position string, known bool) {
+	if !known {
+		f.Unknown++
+		f.FirstUnknown = cmp.Or(f.FirstUnknown, position)
+	}
 	f.Missing++
 	if len(f.MissingSample) < maxListed {
 		f.MissingSample = append(f.MissingSample, position)
@@ -81,6 +121,8 @@ func (f *Findings) addMissing(position string) {
 func (f *Findings) addReads(other *Findings) {
 	f.Searched += other.Searched
 	f.Unchecked += other.Unchecked
+	f.Uncertain += other.Uncertain
+	f.Opaque += other.Opaque
 	f.Sample = append(f.Sample, other.Sample...)
 	slices.SortStableFunc(f.Sample, func(a, b Unchecked) int { return cmp.Or(strings.Compare(a.Stream, b.Stream), a.First.Compare(b.First)) })
 	f.Sample = f.Sample[:min(len(f.Sample), maxListed)]
@@ -94,6 +136,7 @@ type Found struct {
 
 	selection *eraseSelection
 	entries   []erasure.Entry
+	uncertain []erasure.Entry
 }
 
 // Find searches the published rows once, including those of open and aborted Kafka transactions. It
@@ -103,10 +146,7 @@ func (m *Manager) Find(ctx context.Context, q Search) (*Found, error) {
 	if err != nil {
 		return nil, err
 	}
-	if q.Stream != "" && len(sel.streams) == 0 {
-		return nil, catalog.ErrNotFound
-	}
-	if q.NeedsPartition && !slices.ContainsFunc(sel.streams, (*searchedStream).isPartition) {
+	if q.NeedsPartition && len(sel.streams) > 0 && !slices.ContainsFunc(sel.streams, (*searchedStream).isPartition) {
 		return nil, fmt.Errorf("%w: only the records of a Kafka topic have keys, and no selected stream is a partition; select a topic", ErrInvalid)
 	}
 	s, err := m.newRowSearch(sel, m.reader.Erasures())
@@ -118,7 +158,11 @@ func (m *Manager) Find(ctx context.Context, q Search) (*Found, error) {
 			return nil, fmt.Errorf("nothing was erased, because the search failed: %w", err)
 		}
 	}
-	return s.found(), nil
+	f := s.found()
+	if err := m.reportMissing(ctx, sel, &f.Findings); err != nil {
+		return nil, fmt.Errorf("nothing was erased: %w", err)
+	}
+	return f, nil
 }
 
 func (s *rowSearch) found() *Found {
@@ -126,9 +170,8 @@ func (s *rowSearch) found() *Found {
 	for _, l := range s.lanes {
 		f.addReads(&l.findings)
 	}
-	s.reportMissing(&f.Findings)
+	f.Values = s.values
 	for _, st := range s.streams {
-
 		matched := st.matched.count()
 		all := st.matched.with(&st.superseded)
 		f.Rows += matched
@@ -139,6 +182,10 @@ func (s *rowSearch) found() *Found {
 		for _, e := range all.epochs {
 			st.lastFound = later(st.lastFound, segment.Pos{Epoch: e.epoch, Seq: e.seqs.Last()})
 			f.entries = append(f.entries, erasure.Entry{Chain: s.chainOf(st.Name, e.epoch), Stream: erasure.TagOf(st.Name), Seqs: e.seqs, Restored: st.restored})
+		}
+		st.uncertain.close()
+		for _, e := range st.uncertain.epochs {
+			f.uncertain = append(f.uncertain, erasure.Entry{Chain: s.chainOf(st.Name, e.epoch), Stream: erasure.TagOf(st.Name), Seqs: e.seqs})
 		}
 	}
 	return f
@@ -200,6 +247,39 @@ func (r *rowSet) first() segment.Pos {
 	r.close()
 	seq, _, _ := r.epochs[0].seqs.Next(0)
 	return segment.Pos{Epoch: r.epochs[0].epoch, Seq: seq}
+}
+
+// end returns the last position of a set that is not empty.
+func (r *rowSet) end() segment.Pos {
+	r.close()
+	e := r.epochs[len(r.epochs)-1]
+	return segment.Pos{Epoch: e.epoch, Seq: e.seqs.Last()}
+}
+
+// countBetween excludes both ends. A zero end is open.
+func (r *rowSet) countBetween(after, before segment.Pos) (n uint64) {
+	r.close()
+	for _, e := range r.epochs {
+		from, to := segment.Seq(1), e.seqs.Last()
+		if e.epoch < after.Epoch || before.Epoch != 0 && e.epoch > before.Epoch {
+			continue
+		}
+		if e.epoch == after.Epoch {
+			from = after.Seq + 1
+		}
+		if e.epoch == before.Epoch {
+			to = min(to, before.Seq-1)
+		}
+		for from <= to {
+			first, last, ok := e.seqs.Next(from)
+			if !ok || first > to {
+				break
+			}
+			n += uint64(min(last, to)-max(first, from)) + 1
+			from = last + 1
+		}
+	}
+	return n
 }
 
 func (r *rowSet) with(other *rowSet) *rowSet {

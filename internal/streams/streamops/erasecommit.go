@@ -20,7 +20,7 @@ import (
 type ErasureCommit struct {
 	// Request is the receipt to ask for, without its counts.
 	Request erasure.Receipt
-	// Search has the request's gaps. CommitErasure adds the matches.
+	// Search describes the request. CommitErasure adds what it has found.
 	Search erasure.Search
 	// Committed runs inside the journal batch of an attempt that has changed something.
 	Committed func(ctx context.Context)
@@ -63,9 +63,8 @@ func (m *Manager) tryCommit(ctx context.Context, f *Found, work erasure.Work, c 
 	r.Rows = min(f.Rows, pages.Rows) // a concurrent request may have erased some
 	r.Superseded, r.Streams = pages.Rows-r.Rows, f.Streams
 	search := c.Search
-	search.Erased = f.entries
-	// An unchecked row that the caller has not classified is a gap too.
-	search.Uncertain = max(search.Uncertain, f.Unchecked-min(f.Unchecked, search.Unreadable+search.Unseen))
+	search.Erased, search.Kept = f.entries, f.uncertain
+	search.Uncertain, search.Unreadable, search.Unseen = f.Uncertain, f.Unreadable(), f.Unseen
 	work.Serial = pages.Serial
 	receipt, changes, err := erasure.PrepareReceipt(ctx, m.cat, r, work, search)
 	if err != nil {

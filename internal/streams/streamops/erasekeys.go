@@ -105,6 +105,11 @@ func (s *rowSearch) findCleaned(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	for _, st := range s.streams {
+		if st.compacted {
+			st.matchedLive = *st.matched.with(&rowSet{})
+		}
+	}
 	byPosition := func(a, b segment.Chain) int {
 		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Shard, b.Shard))
 	}
@@ -191,7 +196,11 @@ func (l *searchLane) testCleaned(st *searchedStream, at segment.Pos, row segment
 	if l.match == nil || st.Last.Less(at) {
 		return
 	}
-	if matches, _ := l.match(&row, true); matches {
-		st.matched.add(at)
+	v := l.match(&row, true)
+	if !v.Matches || st.matchedLive.has(at) {
+		return
 	}
+	st.matched.add(at)
+	l.findings.Searched++
+	l.countValues(&v)
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -36,6 +37,7 @@ type rowSearch struct {
 	state  catalog.StateStore
 	reader *coldload.Reader
 	lanes  []*searchLane
+	values []ValueCount // the lanes add atomically
 }
 
 // searchLane is the state of one goroutine.
@@ -55,7 +57,7 @@ func (m *Manager) newRowSearch(sel *eraseSelection, hidden *erasure.Cache) (*row
 	if err != nil {
 		return nil, err
 	}
-	s := &rowSearch{eraseSelection: sel, cat: m.cat, state: m.state, reader: reader}
+	s := &rowSearch{eraseSelection: sel, cat: m.cat, state: m.state, reader: reader, values: make([]ValueCount, sel.query.Values)}
 	for range lanes {
 		l := &searchLane{rowSearch: s}
 		if sel.query.NewMatch != nil {
@@ -126,6 +128,7 @@ func (s *rowSearch) searchInParts(ctx context.Context, st *searchedStream) error
 	})
 	for _, part := range parts {
 		st.matched = *st.matched.with(&part.matched)
+		st.uncertain = *st.uncertain.with(&part.uncertain)
 	}
 	return err
 }
@@ -157,20 +160,31 @@ func (l *searchLane) test(st *searchedStream, at segment.Pos, row *segment.Row) 
 	}
 	st.next = at.Next()
 	l.findings.Searched++
-	if st.given != nil && st.given.has(at, row) {
+	var v Verdict
+	if l.match != nil {
+		v = l.match(row, st.isPartition())
+		l.countValues(&v)
+	}
+	isGiven := st.given != nil && st.given.has(at, row)
+	switch {
+	case isGiven || v.Matches:
 		st.matched.add(at)
-		return
+	case v.Doubt != "":
+		st.uncertain.add(at)
+		l.findings.AddUnchecked(Unchecked{Stream: st.Name, First: at, Last: at, Rows: 1, Reason: v.Doubt})
+		l.findings.Uncertain++
+		if v.Opaque {
+			l.findings.Opaque++
+		}
 	}
-	if l.match == nil {
-		return
+}
+
+func (s *rowSearch) countValues(v *Verdict) {
+	for _, value := range v.Values {
+		atomic.AddUint64(&s.values[value].Rows, 1)
 	}
-	matches, err := l.match(row, st.isPartition())
-	if err != nil {
-		l.findings.AddUnchecked(Unchecked{Stream: st.Name, First: at, Last: at, Rows: 1, Reason: err.Error()})
-		return
-	}
-	if matches {
-		st.matched.add(at)
+	for _, value := range v.Names {
+		atomic.AddUint64(&s.values[value].Names, 1)
 	}
 }
 

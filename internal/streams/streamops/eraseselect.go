@@ -38,6 +38,8 @@ type searchedStream struct {
 	next  segment.Pos // earlier rows were tested
 
 	matched, superseded rowSet
+	uncertain           rowSet
+	matchedLive         rowSet // matched, before the cleaned values were searched
 	newest              newestKeys
 	lastFound           segment.Pos
 }

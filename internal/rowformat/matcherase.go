@@ -1,0 +1,35 @@
+package rowformat
+
+import (
+	"strings"
+
+	"github.com/strandline/strandline/internal/streams/streamops"
+	"github.com/strandline/strandline/segment"
+)
+
+// NewEraseMatch returns a clone in the form that one goroutine of an erasure's search calls.
+func (m *Matcher) NewEraseMatch() streamops.Match {
+	clone := m.Clone()
+	var values, names []int
+	return func(row *segment.Row, partition bool) streamops.Verdict {
+		result := clone.Test(row, partition)
+		if result.Verdict == NoMatch {
+			return streamops.Verdict{}
+		}
+		values, names = values[:0], names[:0]
+		for _, hit := range result.Hits {
+			switch hit.Kind {
+			case Exact:
+				values = append(values, hit.Value)
+			case InName:
+				names = append(names, hit.Value)
+			case Near:
+			}
+		}
+		if result.Verdict == Matched {
+			return streamops.Verdict{Matches: true, Values: values, Names: names}
+		}
+		isBinary := result.Reason == reasonBinary || strings.HasPrefix(result.Reason, reasonSchema)
+		return streamops.Verdict{Doubt: result.Reason, Opaque: isBinary, Names: names}
+	}
+}
