@@ -146,7 +146,12 @@ func (r *Reaper) look(ctx context.Context, m catalog.Marker) Result {
 		res.Err = err
 		return res
 	}
-	res.Verdict, res.Tally, res.Err = probe.Probe(ctx, set.First(), r.cat, probe.Object{Key: m.ID, Class: m.Class}, r.gcLeast)
+	for _, store := range set { // a late upload can have reached only a replica
+		res.Verdict, res.Tally, res.Err = probe.Probe(ctx, store, r.cat, probe.Object{Key: m.ID, Class: m.Class}, r.gcLeast)
+		if res.Verdict != probe.Gone {
+			break
+		}
+	}
 	return res
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/cleaner"
 	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 	"github.com/strandline/strandline/settle"
 )
@@ -123,6 +124,21 @@ func (h cleanerHost) CheckBuckets(ctx context.Context) (buckets []cleaner.Bucket
 		}
 	}
 	return buckets
+}
+
+func (h cleanerHost) ReclaimObject(ctx context.Context, store *objstore.Store, key string) (bool, error) {
+	for _, class := range slices.Sorted(maps.Keys(h.Classes)) {
+		if slices.Contains(h.Classes[class], store) {
+			return h.sweeper.Reclaim(ctx, store, segment.Class(class), key)
+		}
+	}
+	return false, fmt.Errorf("reclaim %s: the bucket %s is in no storage class", key, store.Name())
+}
+
+func (h cleanerHost) DeleteStrays(ctx context.Context, chain segment.Chain) error {
+	r, err := h.trimmer.Strays(ctx, chain)
+	h.ledger.count(cleanDuty, "strays deleted", r.Deleted)
+	return err
 }
 
 func (h cleanerHost) MirrorKeys(ctx context.Context) ([]string, error) {

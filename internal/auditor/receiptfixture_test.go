@@ -28,6 +28,7 @@ type testBucket struct {
 	down        bool
 	unlisted    string
 	undeletable string
+	hidden      string // from HEAD requests
 }
 
 func (b *testBucket) Name() string { return b.name }
@@ -49,6 +50,13 @@ func (b *testBucket) List(ctx context.Context, prefix, startAfter, token string,
 	page, err := b.Driver.List(ctx, prefix, startAfter, token, limit)
 	page.Objects = slices.DeleteFunc(page.Objects, func(o objstore.Info) bool { return o.Key == b.unlisted })
 	return page, err
+}
+
+func (b *testBucket) Head(ctx context.Context, key string) (objstore.Info, error) {
+	if key == b.hidden {
+		return objstore.Info{}, &objstore.Error{Op: "head", Key: key, Kind: objstore.ErrNotFound}
+	}
+	return b.Driver.Head(ctx, key)
 }
 
 func (b *testBucket) Delete(ctx context.Context, keys []string) ([]objstore.DeleteResult, error) {

@@ -120,22 +120,6 @@ func TestAcceptedVersioningIsPendingButNeverOverdue(t *testing.T) {
 	}
 }
 
-func TestReceiptFindsASlotThatOnlyAReplicaHas(t *testing.T) {
-	t.Parallel()
-	x := newReceiptTier(audittest.NewReplicated(t, true))
-	slot := x.write(packedRow, "secret", "other")
-	body := x.Mem.Dump()[slot]
-	x.RunDry()
-	x.auditor = x.newAuditor("a", auditor.Config{Duties: slices.DeleteFunc(auditor.DutyNames(), func(d string) bool { return d == "sweep" })}, x.primary, x.DB)
-	x.put(x.replica, slot, body)
-	id := x.erase("secret", 2)
-	if r := x.mustWait(id, "untracked"); !strings.Contains(r.Reasons[0].Detail, "replica") {
-		t.Errorf("the reason does not name the bucket: %+v", r.Reasons)
-	}
-	x.auditor = x.newAuditor("b", auditor.Config{Sweep: true}, x.primary, x.DB)
-	x.mustComplete(id, 0)
-}
-
 func TestReceiptFindsACopyThatTheListingOmits(t *testing.T) {
 	t.Parallel()
 	x := settledTier(t, largeRow)

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -17,6 +18,7 @@ type Host interface {
 	Mover
 	Deadlines
 	Remains
+	Sweeps
 	Reporter
 }
 
@@ -64,6 +66,15 @@ type Remains interface {
 	// ExpireMirrorKeys has some of those deleted by the deadline of a purge. It returns the ones that
 	// wait for an operator instead.
 	ExpireMirrorKeys(ctx context.Context, keys []string) (held []string, err error)
+}
+
+// Sweeps applies the sweep, with its guards, to what a receipt's search has found.
+type Sweeps interface {
+	// ReclaimObject schedules the deletion of a compacted object that no ref or reap-check names. It
+	// reports false if the object may be the only copy of live rows.
+	ReclaimObject(ctx context.Context, store *objstore.Store, key string) (scheduled bool, err error)
+	// DeleteStrays deletes the slots that were uploaded again after their deletion, at least a read grace ago.
+	DeleteStrays(ctx context.Context, chain segment.Chain) error
 }
 
 // Bucket is whether a bucket keeps deleted objects.

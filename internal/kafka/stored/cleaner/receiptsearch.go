@@ -43,6 +43,7 @@ type receiptSearch struct {
 	tracked   map[string]bool
 	uploads   map[string]catalog.Intent // until their object is found
 	expedited map[string]bool           // true if a job will delete the object
+	swept     map[segment.Chain]bool    // whose stray slots were deleted
 	clean     objectSet
 }
 
@@ -122,7 +123,7 @@ func (c *pass) stores() (stores []*objstore.Store) {
 
 func (b *receiptBatch) newSearch(checks []*receiptCheck) *receiptSearch {
 	s := &receiptSearch{
-		receiptBatch: b, dirs: map[string]bool{}, others: map[string]bool{},
+		receiptBatch: b, dirs: map[string]bool{}, others: map[string]bool{}, swept: map[segment.Chain]bool{},
 		firstSlot: map[segment.Chain]segment.ID{}, uploads: map[string]catalog.Intent{}, expedited: map[string]bool{},
 	}
 	for _, c := range checks {
@@ -286,14 +287,14 @@ func (s *receiptSearch) report(ctx context.Context, o *suspect) error {
 	tracked, known := s.expedited[o.name]
 	if !known && !o.awaitsRewrite { // otherwise a gc would race with the rewrite, and copy the erased rows
 		var err error
-		if tracked, err = s.expediteTracked(ctx, o.name, o.deadBytes); err != nil {
+		if tracked, err = s.expediteCopy(ctx, o); err != nil {
 			return err
 		}
 		s.expedited[o.name] = tracked
 	}
 	switch {
 	case !tracked && !o.awaitsRewrite:
-		s.reportUntracked(o)
+		s.reportUntracked(o, "an untracked object with its rows, which is kept because it may be the only copy of live rows; run strandline fsck")
 	case o.damaged:
 		o.wait(reasonCopy, "an unreadable object in the bucket "+o.store.Name()+" may have its rows; run strandline fsck")
 	default:
@@ -302,13 +303,52 @@ func (s *receiptSearch) report(ctx context.Context, o *suspect) error {
 	return nil
 }
 
+// expediteCopy reports whether a job will delete a compacted object. It gives an untracked one to the sweep.
+func (s *receiptSearch) expediteCopy(ctx context.Context, o *suspect) (bool, error) {
+	refs, err := s.Catalog.Liveness(ctx, o.name)
+	if err != nil {
+		return false, err
+	}
+	if len(refs) > 0 {
+		s.result.Worked++
+		return true, s.host.ExpireObject(ctx, o.name, o.deadBytes, true)
+	}
+	_, err = s.Catalog.Marker(ctx, catalog.DutyReapCheck, o.name)
+	if !errors.Is(err, catalog.ErrNotFound) {
+		return err == nil, err
+	}
+	scheduled, err := s.host.ReclaimObject(ctx, o.store, o.name)
+	if _, fromStore := errors.AsType[*objstore.Error](err); fromStore {
+		return false, bucketError{err}
+	}
+	return scheduled, err
+}
+
+// deleteStraySlot reports whether a slot that the catalog has already deleted, or never had, is gone.
+func (s *receiptSearch) deleteStraySlot(ctx context.Context, o *suspect) (gone bool) {
+	chain := o.key.Chain
+	if s.chains[chain] == nil {
+		return false
+	}
+	if !s.swept[chain] {
+		s.swept[chain] = true
+		if err := s.host.DeleteStrays(ctx, chain); err != nil {
+			s.Logger.Warn("could not delete the untracked slots of a chain", "chain", chain.String(), "error", err)
+		}
+	}
+	_, err := o.store.Head(ctx, o.name)
+	return errors.Is(err, objstore.ErrNotFound)
+}
+
 func (s *receiptSearch) reportSlot(ctx context.Context, o *suspect) error {
 	kept, err := lostrows.IsKept(ctx, s.Catalog, o.name)
 	if err != nil {
 		return err
 	}
 	if !kept {
-		s.reportUntracked(o)
+		if !s.deleteStraySlot(ctx, o) {
+			s.reportUntracked(o, "an untracked slot with its rows, which is deleted once it is a read grace old, unless a rebuild may need it")
+		}
 		return nil
 	}
 	if !o.damaged { // otherwise checkKept has decided by its refs
@@ -319,7 +359,10 @@ func (s *receiptSearch) reportSlot(ctx context.Context, o *suspect) error {
 	return nil
 }
 
-func (s *receiptSearch) reportUntracked(o *suspect) {
-	s.Logger.Warn("an untracked object has rows of a pending receipt; run strandline auditor --once --sweep", "store", o.store.Name(), "key", o.name)
-	o.wait(reasonUntracked, "the bucket "+o.store.Name()+" has an untracked object with its rows; run strandline auditor --once --sweep")
+// reportUntracked warns only about an object that has outlasted a deadline.
+func (s *receiptSearch) reportUntracked(o *suspect, what string) {
+	if slices.ContainsFunc(o.holds, func(c *searchScope) bool { return c.Overdue(s.timing.Now) }) {
+		s.Logger.Warn("an untracked object has rows of an overdue receipt, and could not be deleted yet; see strandline explain KEY", "store", o.store.Name(), "key", o.name)
+	}
+	o.wait(reasonUntracked, "the bucket "+o.store.Name()+" has "+what)
 }
