@@ -157,7 +157,8 @@ func (q *request) extend(ctx context.Context, state catalog.StateStore, t *Task)
 		return nil, err
 	}
 	after := before.union(&q.work)
-	sameWork := t.State == Pending && after.equal(&before) || t.State == Partial && q.addsNothing()
+	samePending := t.State == Pending && after.equal(&before) && !q.work.omitsDeleted
+	sameWork := samePending || t.State == Partial && q.addsNothing()
 	newEvents, newNames := t.LinkEvents(q.Events...), t.addNamed(q.Named)
 	if sameWork && q.Rows+q.Superseded == 0 && len(gaps) == 0 && t.Unfinished == q.Unfinished {
 		if newEvents || newNames {

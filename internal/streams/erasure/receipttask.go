@@ -28,6 +28,8 @@ type Task struct {
 	// MirrorKeys are the keys that it waits for, once KeysListed is set.
 	MirrorKeys []string
 	KeysListed bool
+	// Listing is a hash of the deletes that the first check found under Work.Prefixes.
+	Listing uint64
 
 	scope                           scope
 	receiptVersion, progressVersion int64
@@ -39,6 +41,8 @@ type scope struct {
 	Serial uint64       `json:"serial,omitempty"`
 	All    bool         `json:"all,omitempty"`
 	Pages  int          `json:"pages,omitempty"`
+
+	Prefixes []Prefix `json:"prefixes,omitempty"`
 }
 
 type chainScope struct {
@@ -55,6 +59,7 @@ type progress struct {
 	SlotsDeleted time.Time `json:"slots_deleted_at,omitzero"`
 	MirrorKeys   []string  `json:"mirror_keys,omitempty"`
 	KeysListed   bool      `json:"keys_listed,omitempty"`
+	Listing      uint64    `json:"listing,omitempty"`
 }
 
 // Tasks returns the next pending receipts, by ID. Only an empty page ends the listing.
@@ -105,7 +110,7 @@ func loadTasks(ctx context.Context, state catalog.StateStore, ids ...string) ([]
 			return nil, err
 		}
 		t.scope, t.Rewritten, t.MirrorKeys, t.KeysListed = p.scope, p.Rewritten, p.MirrorKeys, p.KeysListed
-		t.SlotsDeleted = p.SlotsDeleted
+		t.SlotsDeleted, t.Listing = p.SlotsDeleted, p.Listing
 		tasks = append(tasks, t)
 	}
 	return tasks, nil
@@ -137,7 +142,7 @@ func (t *Task) targetKey(page int) string { return targetKeys + t.ID + "/" + str
 // Work reads the task's targets. If they have changed since the task was read, so that a page is
 // missing, the error is catalog.ErrConflict. Save notices any other change.
 func (t *Task) Work(ctx context.Context, state catalog.StateStore) (Work, error) {
-	w := Work{Serial: t.scope.Serial, All: t.scope.All}
+	w := Work{Serial: t.scope.Serial, All: t.scope.All, Prefixes: t.scope.Prefixes}
 	for _, c := range t.scope.Chains {
 		chain := segment.Chain{Epoch: c.Epoch, Shard: c.Shard}
 		raise(&w.Through, chain, c.Through)
@@ -180,9 +185,20 @@ func (t *Task) setWork(w *Work) []catalog.StateChange {
 	t.State, t.Accepted, t.Buckets, t.Caveats = Pending, false, nil, nil
 	t.Checked, t.Completed, t.SlotsDeleted = time.Time{}, time.Time{}, time.Time{}
 	t.Reasons = []Reason{{ReasonNotCheckedYet, "no auditor has checked the buckets yet"}}
-	t.Rewritten, t.MirrorKeys, t.KeysListed = time.Time{}, nil, false
+	t.Rewritten, t.MirrorKeys, t.KeysListed, t.Listing = time.Time{}, nil, false, 0
+	return t.setScope(w)
+}
 
-	t.scope = scope{Serial: w.Serial, All: w.All}
+// ReplacePrefixes returns the changes that store the targets of w.Prefixes instead of those. It
+// keeps the progress. Apply them together with those of Save.
+func (t *Task) ReplacePrefixes(w *Work, targets []Target) []catalog.StateChange {
+	listed := w.union(&Work{Targets: targets})
+	listed.Prefixes = nil
+	return t.setScope(&listed)
+}
+
+func (t *Task) setScope(w *Work) []catalog.StateChange {
+	t.scope = scope{Serial: w.Serial, All: w.All, Prefixes: w.Prefixes}
 	for c, seq := range w.Through {
 		t.scope.Chains = append(t.scope.Chains, chainScope{c.Epoch, c.Shard, seq, w.Expired[c]})
 	}
@@ -221,7 +237,7 @@ func (t *Task) Save() ([]catalog.StateChange, error) {
 	if t.State != Pending {
 		return append(changes, t.deleteProgress()...), nil
 	}
-	value, err := json.Marshal(progress{t.scope, t.Rewritten, t.SlotsDeleted, t.MirrorKeys, t.KeysListed})
+	value, err := json.Marshal(progress{t.scope, t.Rewritten, t.SlotsDeleted, t.MirrorKeys, t.KeysListed, t.Listing})
 	if err != nil {
 		return nil, fmt.Errorf("encode the progress of receipt %s: %w", t.ID, err)
 	}

@@ -31,6 +31,10 @@ type Work struct {
 	Serial uint64
 	// All makes a target of every stream with such an entry.
 	All bool
+	// Prefixes make a target of each of their streams that has erased, deleted or expired rows.
+	Prefixes []Prefix
+	// omitsDeleted means that Prefixes have replaced targets with deleted rows. It is not stored.
+	omitsDeleted bool
 }
 
 // Add adds a target, and sets Through and Expired. last is the stream's last erased row, or s.Last
@@ -92,7 +96,7 @@ func raise(seqs *map[segment.Chain]segment.Seq, c segment.Chain, seq segment.Seq
 // coversDeleted reports whether it covers rows that no search could see.
 func (w *Work) coversDeleted() bool {
 	hasDeleted := func(t Target) bool { return t.Replaced || t.Before != segment.Pos{} }
-	return slices.ContainsFunc(w.Targets, hasDeleted) || len(w.Expired) > 0
+	return slices.ContainsFunc(w.Targets, hasDeleted) || len(w.Expired) > 0 || w.omitsDeleted
 }
 
 // union has one target per stream, sorted by tag.
@@ -110,6 +114,11 @@ func (w *Work) union(other *Work) Work {
 		same.Before, same.Replaced = laterPos(same.Before, t.Before), same.Replaced || t.Replaced
 	}
 	for _, part := range []*Work{w, other} {
+		for _, p := range part.Prefixes {
+			if !slices.Contains(out.Prefixes, p) {
+				out.Prefixes = append(out.Prefixes, p)
+			}
+		}
 		for c, seq := range part.Through {
 			raise(&out.Through, c, seq)
 		}
@@ -122,7 +131,8 @@ func (w *Work) union(other *Work) Work {
 
 func (w *Work) equal(other *Work) bool {
 	sameChains := maps.Equal(w.Through, other.Through) && maps.Equal(w.Expired, other.Expired)
-	return sameChains && w.Serial == other.Serial && w.All == other.All && slices.Equal(w.Targets, other.Targets)
+	sameStreams := w.All == other.All && slices.Equal(w.Targets, other.Targets) && slices.Equal(w.Prefixes, other.Prefixes)
+	return sameChains && sameStreams && w.Serial == other.Serial
 }
 
 // A page of targets is a version byte and then, for each target, its tag in 8 big-endian bytes, a

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/segment"
@@ -50,7 +51,33 @@ func (m *Manager) targetsOf(ctx context.Context, sel *eraseSelection) (w erasure
 			w.Add(s, t, last, chains)
 		}
 	})
+	if err != nil {
+		return w, err
+	}
+	err = m.abbreviate(ctx, sel, &w)
 	return w, err
+}
+
+// abbreviate lists every target until no auditor of release 0.7.0 can run.
+func (m *Manager) abbreviate(ctx context.Context, sel *eraseSelection, w *erasure.Work) error {
+	if !w.IsLong() {
+		return nil
+	}
+	level, err := formatlevel.Read(ctx, m.cat)
+	if err != nil {
+		return err
+	}
+	if level < formatlevel.Release08 {
+		return nil
+	}
+	own := map[erasure.Tag]bool{}
+	for _, st := range sel.streams {
+		if st.lastFound != (segment.Pos{}) {
+			own[erasure.TagOf(st.Name)] = true
+		}
+	}
+	w.Abbreviate(sel.query.Prefixes, func(stream erasure.Tag) bool { return own[stream] })
+	return nil
 }
 
 // masksOf reads the stored masks, which can be newer than those of the process's cache.

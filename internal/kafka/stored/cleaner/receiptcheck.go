@@ -45,11 +45,13 @@ type receiptCheck struct {
 	targets map[erasure.Tag]erasure.Target
 	memory  *receiptMemory
 	reasons []erasure.Reason
+	// listedTargets are the changes that replace its prefixes, if it stays pending.
+	listedTargets []catalog.StateChange
 }
 
 func newReceiptCheck(t *erasure.Task, w erasure.Work, m *receiptMemory) *receiptCheck {
 	hash := xxhash.New()
-	fmt.Fprint(hash, w)
+	fmt.Fprint(hash, w, t.Deadline.UnixNano()) // a repeated request can cover more under the same prefixes
 	if hash.Sum64() != m.work {
 		*m = receiptMemory{work: hash.Sum64()}
 	}
@@ -84,7 +86,8 @@ func (c *receiptCheck) unchanged() bool {
 	was := c.stored
 	sameResult := slices.Equal(c.Reasons, was.Reasons) && c.Accepted == was.Accepted
 	sameProgress := c.Rewritten.Equal(was.Rewritten) && c.SlotsDeleted.Equal(was.SlotsDeleted) && c.KeysListed == was.KeysListed
-	return !was.Checked.IsZero() && sameResult && sameProgress
+	sameTargets := c.Listing == was.Listing && len(c.listedTargets) == 0
+	return !was.Checked.IsZero() && sameResult && sameProgress && sameTargets
 }
 
 // receiptBatch checks several receipts together, so that they share queries and listings.
@@ -461,11 +464,16 @@ func (b *receiptBatch) needsSearch(c *receiptCheck) bool {
 		return false
 	}
 	listed := c.memory.listed
-	if len(c.reasons) == 0 || listed.IsZero() || c.Overdue(b.timing.Now) {
+	hasUntracked := slices.ContainsFunc(c.stored.Reasons, func(r erasure.Reason) bool { return r.Code == reasonUntracked })
+	if len(c.reasons) == 0 || listed.IsZero() || hasUntracked || c.Overdue(b.timing.Now) {
 		return true
 	}
 	if c.Rewritten.IsZero() {
 		return false
+	}
+	// A late upload that is found now still leaves by the deadline.
+	if lastUpload := b.lastUpload(c); listed.Before(lastUpload) && !b.timing.Now.Before(lastUpload) {
+		return true
 	}
 	// An object that is current when it is first seen cannot count as an older copy later.
 	if slices.ContainsFunc(c.work.Targets, func(t erasure.Target) bool { return t.Replaced }) {

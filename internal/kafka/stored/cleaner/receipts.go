@@ -44,7 +44,8 @@ type receiptMemory struct {
 	listed time.Time // the start of the last search that reached every bucket
 	clean  objectSet
 	// purges are the markers of forgotten streams that can be its own. It is nil while a target has a marker.
-	purges map[string]bool
+	purges   map[string]bool
+	prefixes *prefixTargets // nil until they are listed
 }
 
 // receiptRound is one check of the receipts that are due.
@@ -57,6 +58,7 @@ type receiptRound struct {
 	prune      bool
 	totals     erasure.Totals
 	pending    map[string]bool
+	listings   prefixListings
 }
 
 // checkReceipts completes the receipts of whose rows no bucket has a copy, and stores the reasons of the others.
@@ -85,6 +87,7 @@ func (c *pass) checkReceipts(ctx context.Context) error {
 	}
 	var failures []error
 	for len(tasks) > 0 {
+		r.listings = prefixListings{}
 		for i := range tasks {
 			failures = append(failures, r.add(ctx, &tasks[i]))
 		}
@@ -169,7 +172,11 @@ func (r *receiptRound) add(ctx context.Context, t *erasure.Task) error {
 	if err != nil {
 		return err
 	}
-	r.batch, r.targets = append(r.batch, newReceiptCheck(t, work, m)), r.targets+len(work.Targets)
+	c := newReceiptCheck(t, work, m)
+	if err := r.addPrefixTargets(ctx, c); err != nil {
+		return err
+	}
+	r.batch, r.targets = append(r.batch, c), r.targets+len(c.targets)
 	if r.targets < batchTargets {
 		return nil
 	}
@@ -248,7 +255,7 @@ func (r *receiptRound) storePending(ctx context.Context, c *receiptCheck) error 
 	if err != nil {
 		return err
 	}
-	stored, err := r.replace(ctx, c, changes)
+	stored, err := r.replace(ctx, c, append(changes, c.listedTargets...))
 	r.prune = r.prune || stored && c.Accepted
 	return err
 }
