@@ -25,6 +25,7 @@ type reclaimer struct {
 
 	// The fields below are guarded by vacuumDebt.mu.
 	last   int64 // vacuumDebt.appended when the last vacuum began
+	began  time.Time
 	cancel context.CancelFunc
 }
 
@@ -39,7 +40,7 @@ func (d *DB) reclaimEvery(bytes, appended int64) {
 	}
 	defer d.closing.RUnlock()
 	ctx, cancel := context.WithTimeout(context.Background(), reclaimTimeout)
-	r.last, r.cancel = appended, cancel
+	r.last, r.began, r.cancel = appended, time.Now(), cancel
 	r.running.Store(true)
 	r.done.Go(func() {
 		defer r.running.Store(false)

@@ -50,8 +50,9 @@ type Store interface {
 	// creating keys while the mirror drains.
 	Append(ctx context.Context, pieces []Piece) (map[segment.Chain]Outcome, error)
 	// CheckVacuum returns ErrVacuumBlocked while an old snapshot keeps more than limit bytes that this
-	// process has appended. It rarely makes a request, so it can precede every Append. After each
-	// half of limit it also frees the space of deleted pieces, in the background.
+	// process has appended, or while deleted pieces have made the table grow by that much. It rarely
+	// makes a request, so it can precede every Append. After each half of limit it also frees the
+	// space of deleted pieces, in the background.
 	CheckVacuum(ctx context.Context, limit int64) error
 	// Read returns at least one piece if any matches.
 	Read(ctx context.Context, q Query) (Page, error)
