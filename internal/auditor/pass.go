@@ -211,7 +211,9 @@ func (a *Auditor) fail(d catalog.Duty, id string, err error) {
 	if id != "" && a.restartsAfter(d, err) {
 		return
 	}
-	a.ledger.fail(string(d), err)
+	if stopped := errors.Is(err, context.Canceled); !stopped {
+		a.ledger.fail(string(d), err)
+	}
 	a.stalls.result(task{d, id}, err)
 	if id != "" && isUnavailable(err) {
 		a.suspectOutage()

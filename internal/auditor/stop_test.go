@@ -30,13 +30,18 @@ func TestStopIsNoAlarm(t *testing.T) {
 			}
 			var log bytes.Buffer
 			a := toldTo(x, &log, step)
-			_, err := a.Once(ctx, auditor.OnceOptions{})
+			summary, err := a.Once(ctx, auditor.OnceOptions{})
 			if over = ctx.Err() == nil; over {
 				x.Must(err)
 			}
 			cancel()
 			if strings.Contains(log.String(), "failed") {
 				t.Fatalf("stopped at %s %d:\n%s", at, n, log.String())
+			}
+			for name, duty := range summary.Duties {
+				if duty.Failed > 0 {
+					t.Fatalf("stopped at %s %d: %s counts %d failures", at, n, name, duty.Failed)
+				}
 			}
 			x.Clock.Advance(auditor.DefaultSweepEvery)
 			x.RunDry()
