@@ -76,11 +76,16 @@ func BucketCheck(opts doctor.Options, log *slog.Logger) CheckFunc {
 	}
 }
 
-// CheckNew tests the target of a restore or a move. Such a command cannot continue with an
-// unverified bucket, so it repeats an inconclusive check as often as a server's writes wait for it.
+// CheckNew tests the target of a restore or a move.
 func (check CheckFunc) CheckNew(ctx context.Context, classes objstore.Classes) error {
+	return check.untilConclusive(ctx, classes, BucketUse{First: true})
+}
+
+// untilConclusive is for a command that cannot continue with an unverified bucket. It repeats an
+// inconclusive check as often as a server's writes wait for it.
+func (check CheckFunc) untilConclusive(ctx context.Context, classes objstore.Classes, use BucketUse) error {
 	for repeats := 0; ; repeats++ {
-		err := check(ctx, classes, BucketUse{First: true})
+		err := check(ctx, classes, use)
 		final := errors.Is(err, ErrUnfit) || errors.Is(err, objstore.ErrDenied)
 		if final || !errors.Is(err, errUnverified) || repeats == awaitedChecks {
 			return err

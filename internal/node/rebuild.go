@@ -143,7 +143,7 @@ func (c *Config) checkBeforeRebuild(ctx context.Context, previous catalog.Catalo
 	if c.Check == nil {
 		return nil
 	}
-	return c.Check(ctx, classes, c.use)
+	return c.Check.untilConclusive(ctx, classes, c.use)
 }
 
 // checkWritable creates and deletes a file whose name is as long as the longest that a rebuild uses.

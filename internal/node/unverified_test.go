@@ -137,6 +137,21 @@ func TestCommandsWaitForASlowNewBucket(t *testing.T) {
 	}
 }
 
+func TestRebuildRepeatsAnInconclusiveBucketCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		checks := 0
+		c := Config{Catalog: "sqlite://" + t.TempDir() + "/catalog.db", Check: func(context.Context, objstore.Classes, BucketUse) error {
+			if checks++; checks < 3 {
+				return errors.Join(objstore.ErrUnavailable, errUnverified)
+			}
+			return nil
+		}}
+		if err := c.checkBeforeRebuild(t.Context(), nil, nil); err != nil {
+			t.Errorf("after %d checks: %v", checks, err)
+		}
+	})
+}
+
 func TestUnverifiedBucketIsReadOnlyUntilTheCheckPasses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, b := t.Context(), &awkwardBucket{Driver: memstore.New(memstore.Options{})}
