@@ -229,13 +229,11 @@ func (a *assigner) renewTrust(ctx context.Context) (*assign.View, error) {
 	return view, nil
 }
 
-// probePeers updates which members this writer can reach, and logs each that it newly cannot.
+// probePeers updates which members this writer can reach, and logs each that stays unreachable.
 func (a *assigner) probePeers(ctx context.Context, v *assign.View) {
 	unreached, pending := a.prober.Update(ctx, v, a.id, a.drainedAt)
-	for _, m := range v.Members {
-		if reason := unreached[m.ID]; reason != "" && a.self.Unreached[m.ID] == "" {
-			a.w.opts.Logger.Warn("cannot reach another writer, so it gets no shards; check its --advertise", "address", m.Address, "error", reason)
-		}
+	for _, m := range a.prober.NewlyMisconfigured(v) {
+		a.w.opts.Logger.Warn("cannot reach another writer, so it gets no shards; check its --advertise", "address", m.Address, "error", unreached[m.ID])
 	}
 	a.self.Unreached, a.probing = unreached, pending && len(a.w.held()) > 0
 }

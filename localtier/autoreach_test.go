@@ -1,6 +1,7 @@
 package localtier
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -109,6 +110,31 @@ func TestShardsMoveOnlyToReachableWriters(t *testing.T) {
 		b := n.join("b")
 		n.after(20*time.Second, "[4]", b)
 		n.expectRows(1, 0, a, b)
+	})
+}
+
+// warningCounter counts the warnings that name --advertise.
+type warningCounter struct{ atomic.Int64 }
+
+func (c *warningCounter) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte("level=WARN")) && bytes.Contains(line, []byte("--advertise")) {
+		c.Add(1)
+	}
+	return len(line), nil
+}
+
+func TestAnAddressIsBlamedOnlyOnceDNSHasExpired(t *testing.T) {
+	withNetwork(t, "a replaced pod", 2, func(n *network) {
+		var warnings warningCounter
+		a := n.join("a", func(o *Options) { o.Logger = slog.New(slog.NewTextHandler(&warnings, nil)) })
+		n.routes.Store("* b", "")
+		b := n.join("b")
+		if n.after(35*time.Second, "[0 2]", a, b); warnings.Load() != 0 {
+			n.Errorf("%d warnings while DNS can still have the old address", warnings.Load())
+		}
+		if n.after(time.Minute, "[0 2]", a, b); warnings.Load() != 1 {
+			n.Errorf("%d warnings about an address that stays unreachable, want 1", warnings.Load())
+		}
 	})
 }
 

@@ -17,6 +17,8 @@ const (
 	recheckAfter = 10 * time.Second
 	// confirmAfter is how long probes must fail before a member counts as unreachable.
 	confirmAfter = 2 * time.Second
+	// staleDNS exceeds the 30 seconds for which Kubernetes keeps the address of a replaced pod.
+	staleDNS = 45 * time.Second
 	// maxReason keeps heartbeats small.
 	maxReason = 200
 )
@@ -56,6 +58,7 @@ type target struct {
 	probedAt     time.Time // when the latest finished probe began
 	err          error
 	failingSince time.Time // zero unless it was listening
+	reportedFor  time.Time // the failingSince that NewlyMisconfigured last returned it for
 }
 
 // NewProber returns a prober. With the zero Network, every member counts as reachable.
@@ -102,6 +105,24 @@ func (p *Prober) Update(ctx context.Context, v *View, self string, fresh time.Ti
 		}
 	}
 	return unreached, pending
+}
+
+// NewlyMisconfigured returns the running members that have been unreachable for longer than a rollout
+// explains. It returns each one once per outage.
+func (p *Prober) NewlyMisconfigured(v *View) (members []Member) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, m := range v.Members {
+		t := p.targets[m.ID]
+		if t == nil || m.down || t.failingSince.IsZero() {
+			continue
+		}
+		if t.probedAt.Sub(t.failingSince) >= staleDNS && !t.reportedFor.Equal(t.failingSince) {
+			t.reportedFor = t.failingSince
+			members = append(members, m)
+		}
+	}
+	return members
 }
 
 func (p *Prober) start(ctx context.Context, m Member, t *target) {
