@@ -4,14 +4,14 @@
 #   docker compose up --build --wait --remove-orphans
 #   export STRANDLINE_TOKEN="$(docker compose run --rm -T token print)"
 #
-# nginx listens on 127.0.0.1:8420, and the reader on 127.0.0.1:8423. This is a trial: there is no TLS,
+# nginx listens on 127.0.0.1:8420, the reader on 8423, and Kafka on 9091 to 9093. This is a trial: there is no TLS,
 # and the passwords of the database and the bucket are in this file.
-# See docs/guides/walkthrough.md. If you ran an earlier version of this file, read docs/guides/upgrading.md first.
+# See docs/guides/walkthrough.md. If you ran an earlier version of this file, read the upgrade steps in CHANGELOG.md first.
 name: strandline
 
 x-strandline: &strandline
   build: .
-  environment:
+  environment: &environment
     AWS_ACCESS_KEY_ID: strandline
     AWS_SECRET_ACCESS_KEY: strandline-secret
     PGPASSWORD: strandline-catalog
@@ -22,9 +22,12 @@ x-strandline: &strandline
     STRANDLINE_ALLOW_PLAIN_TOKEN: "true"
     STRANDLINE_TOKEN_FILE: /etc/strandline/tokens
     STRANDLINE_TOKEN_FROM: /etc/strandline/token
+    # Docker stops all containers together when it restarts, so a longer wait for the database or the
+    # bucket would be in vain. Rows that are not uploaded in time stay in PostgreSQL and on the volumes.
+    STRANDLINE_SHUTDOWN_TIMEOUT: 5s
   volumes: ["access:/etc/strandline:ro"]
   tmpfs: ["/var/lib/strandline"] # otherwise the image's VOLUME becomes an anonymous volume
-  stop_grace_period: 3m # longer than --shutdown-timeout: what is on a writer's disk goes to the bucket
+  stop_grace_period: 10s # longer than the shutdown timeout
   restart: unless-stopped
   depends_on:
     bucket: {condition: service_completed_successfully}
@@ -39,6 +42,10 @@ x-strandline: &strandline
 # Each writer is a service with a named volume, so that it gets its disk back. To add one, copy both.
 x-writer: &writer
   <<: *strandline
+  environment:
+    <<: *environment
+    STRANDLINE_DIR: /var/lib/strandline # not a flag, so that commands in the container have it too
+    STRANDLINE_KAFKA: 0.0.0.0:9092
   tmpfs: []
   networks: {default: {aliases: [writers]}}
 
@@ -95,17 +102,20 @@ services:
 
   writer-0:
     <<: *writer
-    command: ["writer", "--dir=/var/lib/strandline", "--advertise=http://writer-0:8420"]
+    command: ["writer", "--advertise=http://writer-0:8420", "--kafka-advertise=127.0.0.1:9091"]
+    ports: ["127.0.0.1:9091:9092"]
     volumes: ["writer-0:/var/lib/strandline", "access:/etc/strandline:ro"]
 
   writer-1:
     <<: *writer
-    command: ["writer", "--dir=/var/lib/strandline", "--advertise=http://writer-1:8420"]
+    command: ["writer", "--advertise=http://writer-1:8420", "--kafka-advertise=127.0.0.1:9092"]
+    ports: ["127.0.0.1:9092:9092"]
     volumes: ["writer-1:/var/lib/strandline", "access:/etc/strandline:ro"]
 
   writer-2:
     <<: *writer
-    command: ["writer", "--dir=/var/lib/strandline", "--advertise=http://writer-2:8420"]
+    command: ["writer", "--advertise=http://writer-2:8420", "--kafka-advertise=127.0.0.1:9093"]
+    ports: ["127.0.0.1:9093:9092"]
     volumes: ["writer-2:/var/lib/strandline", "access:/etc/strandline:ro"]
 
   auditor:

@@ -26,7 +26,7 @@ type composeProject struct {
 		Command     []string
 		Environment map[string]string
 	}
-	binary, dir, port, catalog, token string
+	binary, dir, port, kafkaPort, catalog, token string
 }
 
 const composeTokens = "../../deploy/compose/tokens"
@@ -50,7 +50,9 @@ func (p *composeProject) address(service string) string {
 
 // command is strandline with a service's environment.
 func (p *composeProject) command(service string, args ...string) *exec.Cmd {
+	kafka := composeHosts[service] + ":" + p.kafkaPort
 	local := strings.NewReplacer("0.0.0.0:8420", p.address(service), service+":8420", p.address(service),
+		"0.0.0.0:9092", kafka, "127.0.0.1:9091", kafka, "127.0.0.1:9092", kafka, "127.0.0.1:9093", kafka,
 		"/var/lib/strandline", filepath.Join(p.dir, service), "/etc/strandline", p.dir)
 	cmd := exec.Command(p.binary)
 	for _, arg := range args {
@@ -153,6 +155,7 @@ func TestComposeServices(t *testing.T) {
 	nginx := installed(t, "nginx")
 	p := &composeProject{binary: buildBinary(t), dir: t.TempDir(), catalog: pgserver.NewDatabase(t)}
 	_, p.port, _ = strings.Cut(freeAddress(t), ":")
+	_, p.kafkaPort, _ = strings.Cut(freeAddress(t), ":")
 	if err := yaml.Unmarshal([]byte(repositoryFile(t, "docker-compose.yml")), p); err != nil {
 		t.Fatal(err)
 	}
@@ -195,6 +198,13 @@ func TestComposeServices(t *testing.T) {
 		})
 	}
 	wantPrinted(t, p.onHost("", "events"), "")
+	wantPrinted(t, p.command("writer-0", "salvage", "--all"), "")
+	wantPrinted(t, p.onHost("", "topics", "create", "payments"), "payments")
+	produce := exec.Command(installed(t, "kcat"), "-P", "-b", composeHosts["writer-0"]+":"+p.kafkaPort, "-t", "payments",
+		"-X", "security.protocol=SASL_PLAINTEXT", "-X", "sasl.mechanism=PLAIN", "-X", "sasl.username=admin", "-X", "sasl.password="+p.token)
+	produce.Stdin = strings.NewReader("paid\n")
+	wantPrinted(t, produce, "")
+	wantPrinted(t, p.onHost("", "cat", "topics/payments/0"), "paid")
 	for path, want := range map[string]int{"/": 200, "/v1/streams": 401} {
 		if code, body := probeOf("http://"+p.address("nginx"), path); code != want {
 			t.Errorf("GET %s without a token: %d %s", path, code, body)

@@ -5,7 +5,7 @@ func composeMistakes() []mutation {
 	var out []mutation
 	for _, m := range [][3]string{
 		// Compose's own schema and references.
-		{"stop_grace_period: 3m", "stop_grace_time: 3m", "stop_grace_time"},
+		{"stop_grace_period: 10s", "stop_grace_time: 10s", "stop_grace_time"},
 		{"interval: 5s", "interval: soon", "interval"},
 		{"name: strandline\n", "name: strandline\nname: again\n", "name"},
 		{"condition: service_healthy", "condition: service_well", "condition"},
@@ -38,7 +38,7 @@ func composeMistakes() []mutation {
 		{`"writer-1:/var/lib/strandline"`, `"writer-0:/var/lib/strandline"`, "would share the volume"},
 		{`"writer-1:/var/lib/strandline"`, `"/var/lib/strandline"`, "writer-1: the volume at /var/lib/strandline is anonymous"},
 		{`"writer-1:/var/lib/strandline"`, `"writer-1:/var/lib/other"`, "writer-1: its image's VOLUME"},
-		{"--dir=/var/lib/strandline", "--dir=/var/lib/other", "is on no volume"},
+		{"STRANDLINE_DIR: /var/lib/strandline", "STRANDLINE_DIR: /var/lib/other", "is on no volume"},
 		{"  tmpfs: []\n", "", "already mounted"},
 		{"  tmpfs: []\n", "  tmpfs: []\n  deploy: {replicas: 2}\n", "replicas would share"},
 		{`tmpfs: ["/var/lib/strandline"]`, `tmpfs: ["/tmp"]`, "auditor: its image's VOLUME"},
@@ -64,7 +64,7 @@ func composeMistakes() []mutation {
 		{"@postgres:5432", "@database:5432", "database is no service"},
 		{"PGPASSWORD: strandline-catalog", "PGPASSWORD: other", "POSTGRES_PASSWORD"},
 		{"AWS_SECRET_ACCESS_KEY: strandline-secret", "AWS_SECRET_ACCESS_KEY: other", "AWS_SECRET_ACCESS_KEY"},
-		{"stop_grace_period: 3m", "stop_grace_period: 2m", "is killed after 2m"},
+		{"stop_grace_period: 10s", "stop_grace_period: 5s", "is killed after 5s"},
 		{`    command: ["auditor"]`, `    entrypoint: ["/bin/strandline"]` + "\n" + `    command: ["auditor"]`, "instead of the image's"},
 		// Its health.
 		{`"/strandline", "ready"]`, `"/strandline", "status"]`, "`strandline ready`"},
