@@ -126,7 +126,7 @@ func (r *eraseRequest) checkChoices() error {
 	case len(r.Where) > 1 && !r.All && !r.Any:
 		return usage("--where has different paths; add --all if a row must match each of them, or --any if one is enough")
 	case r.All && len(r.Positions) > 0:
-		return usage("--position erases its row whatever that has, so it cannot be combined with --all; run two commands")
+		return usage("--position erases its row whatever that has, so it cannot be combined with --all; use a separate command")
 	case r.Substring && len(r.Contains) == 0:
 		return usage("--substring applies only to --contains; give a text, or leave it out")
 	case r.showRows && !r.DryRun:

@@ -108,13 +108,14 @@ func TestErasureThatFailsLateBreaksOff(t *testing.T) {
 	}
 }
 
-// fillPeople stores ten rows of different people in one stream.
+// fillPeople stores eleven rows of different people in one stream.
 func (x *teams) fillPeople() {
 	x.near.site.must(formatlevel.Upgrade(x.t.Context(), x.near.site.cat))
 	var rows strings.Builder
 	for i := range 10 {
 		fmt.Fprintf(&rows, `{"tenant":"t%d","phone":"555-010%d","mail":"%sann@example.com","country":"Norway"}`+"\n", i%2, i, strings.Repeat("j", i))
 	}
+	rows.WriteString(`{"tenant":"t0","fax":"none","country":"Norway"}`)
 	x.want(200, "root", "POST /v1/streams/people/rows", rows.String(), "Content-Type", "text/plain")
 }
 
@@ -130,6 +131,7 @@ func TestEraseRefusesValuesThatIdentifyNobody(t *testing.T) {
 	for fields, want := range map[string]sdk.RefusedValue{
 		`"contains":"-"`:                           {List: "contains"},
 		`"contains":["phone","555-0103"]`:          {List: "contains"},
+		`"contains":["fax","555-0103"]`:            {List: "contains"},
 		`"contains":["555-0103","norway"]`:         {List: "contains", Index: 1},
 		`"where":{"phone":["555-0103","NULL"]}`:    {List: "where", Path: "phone", Index: 1},
 		`"where":{"country":["Sweden","Norway"]}`:  {List: "where", Path: "country", Index: 1},
@@ -145,7 +147,7 @@ func TestEraseRefusesValuesThatIdentifyNobody(t *testing.T) {
 	}
 	x.erasureProblem(400, `"where":{"Phone":"555-0103"}`)
 	for fields, want := range map[string]string{
-		`"where":{"country":"Norway"}`:                                              `"rows":10,`,
+		`"where":{"country":"Norway"}`:                                              `"rows":11,`,
 		`"all":true,"where":{"tenant":"t1","phone":["555-0102","555-0103"]}`:        `"matches":{"where":{"phone":[0,1],"tenant":[1]}},"unmatched_values":1`,
 		`"any":true,"where":{"tenant":"t1","phone":"555-0102"},"contains":"nobody"`: `"matches":{"where":{"phone":[1],"tenant":[5]},"contains":[0]}`,
 	} {

@@ -94,8 +94,10 @@ func refuseBroadValues(r *sdk.EraseRequest) func(*streamops.Findings) error {
 				continue
 			}
 			for i, count := range f.Values[l.first:][:len(l.values)] {
-				if isMost(count.Names) {
-					return l.refuse(i, "is the name of a field in %s of %s; remove it", printable.Count(count.Names, "row"), printable.Count(f.Searched, "searched row"))
+				// An address or a number can be the key of a map. A word that heads the list is a column's name.
+				isHeader := i == 0 && count.Names > 0 && !strings.ContainsAny(l.values[0], "@0123456789")
+				if isHeader || isMost(count.Names) {
+					return l.refuse(i, "is the name of a field in %s of %s; remove it, or erase it in a request of its own", printable.Count(count.Names, "row"), printable.Count(f.Searched, "searched row"))
 				}
 				if isMost(count.Rows) {
 					return l.refuse(i, "matches %s of %s; remove it, or erase it in a request of its own", printable.Count(count.Rows, "row"), printable.Count(f.Searched, "searched row"))

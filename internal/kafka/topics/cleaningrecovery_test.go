@@ -60,7 +60,7 @@ func TestSalvageTakesNoErasureForCleaning(t *testing.T) {
 		w, q := x.strandPairs("a=1")
 		x.Must(setConfig(t, w.Session, topic.PolicyConfig, "delete"))
 		w.publishPairs("b=secret", "c=1")
-		w.mustErase(t, containing("secret", broker.Erase{Topic: "orders"}))
+		w.eraseUnchecked(t, containing("secret", broker.Erase{Topic: "orders"}))
 		time.Sleep(time.Hour)
 		x.Audit()
 		if refs := x.refsOf(orders0Stream); len(refs) != 1 || !refs[0].Codec.HasGaps() {
