@@ -1,14 +1,11 @@
 package client
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
 	"strconv"
-	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -118,9 +115,6 @@ func (c *Client) confirm(ctx context.Context, last *Appended, ack Ack) (segment.
 		q.query.Set("ack", string(ack))
 	}
 	a, err := c.do(ctx, q)
-	if p, ok := errors.AsType[*Problem](err); ok && p.Status == http.StatusNotFound {
-		return c.confirmByFlush(ctx, last.Stream, token)
-	}
 	if err != nil {
 		return 0, err
 	}
@@ -132,28 +126,4 @@ func (c *Client) confirm(ctx context.Context, last *Appended, ack Ack) (segment.
 		return 0, fmt.Errorf("%s: %w: %s did not return a position: %.200q", q.op, ErrAnswer, a.server, a.body)
 	}
 	return *body.Through, nil
-}
-
-// confirmByFlush is for a shard that has moved to a writer of release 0.6.0 during an upgrade. It needs
-// the admin and read scopes.
-func (c *Client) confirmByFlush(ctx context.Context, stream string, last segment.Token) (segment.Seq, error) {
-	flush := flushCall(c.ownerPlace(stream))
-	flush.header = http.Header{"Strandline-Flush": {"all"}}
-	if _, err := c.do(ctx, flush); err != nil {
-		return 0, fmt.Errorf("confirm appends at an older writer: %w", err)
-	}
-	err := c.readAfter(ctx, stream, last)
-	if p, ok := errors.AsType[*Problem](err); ok && p.Forked != nil {
-		return cmp.Or(*p.Forked, 1) - 1, nil
-	}
-	if err != nil && !errors.Is(err, ErrTrimmed) && !errors.Is(err, ErrDeleted) {
-		return 0, fmt.Errorf("confirm appends at an older writer: %w", err)
-	}
-	return last.Seq, nil
-}
-
-// refusesConfirmLater reports whether err is from a writer of release 0.6.0 or earlier.
-func refusesConfirmLater(err error) bool {
-	p, ok := errors.AsType[*Problem](err)
-	return ok && p.Status == http.StatusBadRequest && strings.Contains(p.Detail, `no such parameter "confirm"`)
 }

@@ -226,7 +226,7 @@ func (p *Problem) maySpareSingleAppends() bool {
 	case http.StatusUnauthorized, http.StatusMisdirectedRequest, http.StatusTooManyRequests:
 		return false
 	}
-	return p.Status < http.StatusInternalServerError && !refusesConfirmLater(p)
+	return p.Status < http.StatusInternalServerError
 }
 
 func (p *Problem) mayFollowWrite() bool {

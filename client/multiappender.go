@@ -35,9 +35,8 @@ type MultiAppender struct {
 	options AppendOptions
 	streams map[string]*Appender
 
-	keptStreams    int            // by forgetProducers
-	groups         []*appendGroup // the appends that no call has returned yet, oldest first
-	confirmsAtOnce bool           // a server is too old for Send's requests
+	keptStreams int            // by forgetProducers
+	groups      []*appendGroup // the appends that no call has returned yet, oldest first
 
 	producerPrefix string // random
 	producers      uint64 // named so far

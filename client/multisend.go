@@ -70,12 +70,8 @@ func (m *MultiAppender) sendAll(ctx context.Context, todo []*pendingAppend, late
 		batch := m.nextBatch(todo)
 		todo = todo[len(batch):]
 		m.addToGroup(batch)
-		confirmLater := later && !m.confirmsAtOnce
-		err := m.send(ctx, batch, confirmLater)
-		if refusesConfirmLater(err) {
-			m.confirmsAtOnce = true
-		}
-		if confirmLater && (m.confirmsAtOnce || errors.Is(err, ErrSequence)) {
+		err := m.send(ctx, batch, later)
+		if later && errors.Is(err, ErrSequence) {
 			err = m.resend(ctx)
 		}
 		if err != nil {

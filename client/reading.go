@@ -42,14 +42,14 @@ func (r *reading) run(ctx context.Context) error {
 	for {
 		r.ask()
 		a, err := r.do(ctx, &r.q)
-		if r.restartAtFork(err) || dropPublished(r.q.query, err) {
+		if r.restartAtFork(err) {
 			continue
 		}
 		if p, ok := errors.AsType[*Problem](err); ok && (errors.Is(p, ErrNoStream) || errors.Is(p, ErrDeleted)) {
 			if r.prefersOwner(p.origin) && r.toOwner(p.origin.owner, p.Server) { // it may have the stream's first rows
 				continue
 			}
-			return cmp.Or(r.checkComplete(p.origin), err)
+			return err
 		}
 		// A server asks the owner for rows itself, but not for an offset.
 		needsOwner := errors.Is(err, ErrUnpublished) && (r.owner || r.q.query.Has(offsetParameter))
@@ -64,13 +64,6 @@ func (r *reading) run(ctx context.Context) error {
 			a.close()
 			continue
 		}
-		// Missing rows also change which rows are the last, so a limit does not make these complete.
-		if r.q.query.Has("tail") {
-			if err := r.checkComplete(from); err != nil {
-				a.close()
-				return err
-			}
-		}
 		r.pinStart(a)
 		r.pinEpoch(a)
 		r.moved = false
@@ -81,7 +74,7 @@ func (r *reading) run(ctx context.Context) error {
 			return nil
 		}
 		if err == nil && !r.follow {
-			return r.checkComplete(from)
+			return nil
 		}
 		if ctx.Err() != nil {
 			return fmt.Errorf("%s: %w", r.q.op, context.Cause(ctx))
@@ -151,8 +144,8 @@ func originOf(h http.Header) origin {
 	}
 }
 
-// mayLackRows reports a response that is not complete. Servers up to 0.6.0 send those without an
-// error. A follow, or a pull that waits, gets the other rows later.
+// mayLackRows reports a response that only the owner can complete. A follow, or a pull that waits,
+// gets the other rows later.
 func (r *reading) mayLackRows(from origin) bool {
 	waits := r.follow || r.q.query.Has("wait")
 	return from.cold && !from.published && !r.published && !waits
@@ -177,14 +170,6 @@ func (r *reading) toOwner(owner, server string) bool {
 	}
 	r.remember(r.q.place, base)
 	return true
-}
-
-// checkComplete fails a read that may lack acknowledged rows.
-func (r *reading) checkComplete(from origin) error {
-	if r.mayLackRows(from) {
-		return fmt.Errorf("%s: %w", r.q.op, ErrIncomplete)
-	}
-	return nil
 }
 
 // ask sets where the next answer begins.

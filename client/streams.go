@@ -142,14 +142,8 @@ func (c *Client) streamsPage(ctx context.Context, o ListOptions, after string) (
 		q.query.Set(publishedParameter, "true")
 	}
 	a, err := c.do(ctx, q)
-	if dropPublished(q.query, err) {
-		a, err = c.do(ctx, q)
-	}
 	if err != nil {
 		return nil, markIncomplete(err)
-	}
-	if a.header.Get("Strandline-Skipped-Shards") != "" && !o.Published { // from a server up to 0.6.0
-		return nil, fmt.Errorf("%s: %w", q.op, ErrIncomplete)
 	}
 	var page []StreamInfo
 	d := json.NewDecoder(bytes.NewReader(a.body))

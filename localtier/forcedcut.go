@@ -61,7 +61,7 @@ func cutForcedDeletes(ctx context.Context, s *shardLog) (pending bool, _ error) 
 		}
 		for i := range all {
 			f := &all[i]
-			if f.Chain() != s.chain || f.State != stranded.Committed {
+			if f.Chain() != s.chain || f.Term > s.term || f.State != stranded.Committed {
 				continue
 			}
 			pending = true

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/harness/logtest"
 	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/mirror/acklevel"
@@ -63,7 +62,6 @@ func TestOnlyUnacknowledgedRowsAreDeleted(t *testing.T) {
 		}
 	}
 	declare := func(f *fleet, _ *fleetWriter) {
-		noError(f.T, formatlevel.Upgrade(f.Context(), f.cat))
 		noError(f.T, catalogfailover.Set(f.Context(), f.cat, lostcommits.Lossless))
 	}
 	promote := func(f *fleet, _ *shardLog) { f.promoteDatabase() }
@@ -176,7 +174,6 @@ func TestInterruptedDeletionOfUnacknowledgedRowsCompletes(t *testing.T) {
 
 // startMirroring returns a writer with two published rows, under a minimum and with lossless failovers.
 func (f *fleet) startMirroring(configure func(*Options)) *fleetWriter {
-	noError(f.T, formatlevel.Upgrade(f.Context(), f.cat))
 	noError(f.T, catalogfailover.Set(f.Context(), f.cat, lostcommits.Lossless))
 	a := f.start("a", configure)
 	f.setMinimum(acklevel.Shared) // so that the record is older than the mirror

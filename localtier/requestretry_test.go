@@ -11,7 +11,6 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/harness/tiertest"
 	"github.com/strandline/strandline/internal/streams/namespace"
 	"github.com/strandline/strandline/internal/streams/producerwindow"
@@ -94,7 +93,6 @@ func shareEntries(t *testing.T, w *Writer) {
 func TestRequestTakesOneEntryPerShard(t *testing.T) {
 	t.Parallel()
 	withFleet(t, 1, func(f *fleet) {
-		noError(f.T, formatlevel.Upgrade(f.Context(), f.cat))
 		small, streams := smallWindow(producerwindow.Limits{Native: 40}), names("s", 100)
 		w := f.start("a", small)
 		shareEntries(f.T, w.Writer)
@@ -124,7 +122,6 @@ func TestRequestTakesOneEntryPerShard(t *testing.T) {
 func TestRetryStoresOnlyWhatItsRequestLacks(t *testing.T) {
 	t.Parallel()
 	withFleet(t, 1, func(f *fleet) {
-		noError(f.T, formatlevel.Upgrade(f.Context(), f.cat))
 		small, streams := smallWindow(producerwindow.Limits{}), names("s", 20)
 		w := f.start("a", small)
 		shareEntries(f.T, w.Writer)
@@ -142,7 +139,6 @@ func TestRetryStoresOnlyWhatItsRequestLacks(t *testing.T) {
 func TestConcurrentAttemptsOfARequestAreStoredOnce(t *testing.T) {
 	t.Parallel()
 	withFleet(t, 1, func(f *fleet) {
-		noError(f.T, formatlevel.Upgrade(f.Context(), f.cat))
 		streams := names("s", 10)
 		w := f.start("a", smallWindow(producerwindow.Limits{}))
 		shareEntries(f.T, w.Writer)
@@ -183,8 +179,7 @@ func TestRequestSharesAnEntryOnceTheRecentTableIsFull(t *testing.T) {
 		if shares("before") {
 			f.Error("a request shares an entry although the table has space")
 		}
-		appendsOnce(f.T, w.Writer, 0, 10, AckShared)
-		time.Sleep(time.Minute)
+		shareEntries(f.T, w.Writer)
 		after.send(w.Writer, streams...)
 		if !shares("after") {
 			f.Error("a request takes an entry per stream although the table is full")
@@ -196,7 +191,6 @@ func TestRequestSharesAnEntryOnceTheRecentTableIsFull(t *testing.T) {
 func TestRequestSurvivesReshardsAndDeletes(t *testing.T) {
 	t.Parallel()
 	w, streams := newWorld(t, 1), names("s", 20)
-	noError(t, formatlevel.Upgrade(t.Context(), w.cat))
 	w.window.Recent = 4
 	small := smallWindow(producerwindow.Limits{Time: 24 * time.Hour})
 	wr := w.open("a", small)
@@ -232,7 +226,6 @@ func TestSalvageAndRetryOfARequestStoreItOnce(t *testing.T) {
 		for _, singly := range []bool{false, true} {
 			t.Run(fmt.Sprint(when, " singly=", singly), func(t *testing.T) {
 				withFleet(t, 1, func(f *fleet) {
-					noError(f.T, formatlevel.Upgrade(f.Context(), f.cat))
 					a := f.start("a", smallWindow(producerwindow.Limits{}))
 					shareEntries(f.T, a.Writer)
 					published := a.Status()[0].NextSeq - 1
@@ -279,7 +272,6 @@ func TestProducerCannotTakeARequestsName(t *testing.T) {
 func TestRetryOfARequestBringsNoErasedRowBack(t *testing.T) {
 	t.Parallel()
 	w, streams := newWorld(t, 1), names("s", 20)
-	noError(t, formatlevel.Upgrade(t.Context(), w.cat))
 	w.window.Recent = 4
 	small := smallWindow(producerwindow.Limits{Time: 24 * time.Hour})
 	wr := w.open("a", small)

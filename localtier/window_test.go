@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/streams/producerwindow"
@@ -51,7 +50,6 @@ func checkpointOf(t *testing.T, w *fleetWriter) producerwindow.Position {
 func TestWindowSurvivesRestartsAndTakeovers(t *testing.T) {
 	t.Parallel()
 	withFleet(t, 1, func(f *fleet) {
-		noError(f.T, formatlevel.Upgrade(f.Context(), f.cat))
 		for round, dir := range []string{"a", "a", "b", "b", "c"} {
 			w := f.start(dir, smallWindow(producerwindow.Limits{}))
 			// The rounds before a restart leave their rows unpublished.
@@ -71,7 +69,6 @@ func TestWindowSurvivesDeletedSlotsAndReshards(t *testing.T) {
 	t.Parallel()
 	for _, keep := range []segment.ID{0, 2} {
 		w := newWorld(t, 1)
-		noError(t, formatlevel.Upgrade(t.Context(), w.cat))
 		w.window.Recent = 4
 		small := smallWindow(producerwindow.Limits{Time: 24 * time.Hour}) // so that only the auditor saves
 		wr := w.open("a", small)
@@ -98,7 +95,6 @@ func TestWindowSurvivesDeletedSlotsAndReshards(t *testing.T) {
 func TestEarlierEpochsProducersSurviveAQuarantine(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1)
-	noError(t, formatlevel.Upgrade(t.Context(), w.cat))
 	small := smallWindow(producerwindow.Limits{})
 	unpublished := func(o *Options) { o.Config.WAL.SegmentAge = time.Hour }
 	wr := w.open("a", small)
@@ -142,7 +138,6 @@ func TestCheckpointWaitsForItsRows(t *testing.T) {
 func TestLostSlotShortensTheWindowAndRefusesNobody(t *testing.T) {
 	t.Parallel()
 	withFleet(t, 1, func(f *fleet) {
-		noError(f.T, formatlevel.Upgrade(f.Context(), f.cat))
 		w := f.start("a", smallWindow(producerwindow.Limits{}))
 		appendsOnce(f.T, w.Writer, 0, 10, AckShared)
 		time.Sleep(5 * time.Second)
@@ -167,7 +162,6 @@ func TestLostSlotShortensTheWindowAndRefusesNobody(t *testing.T) {
 func TestOnlyUnknownProducersWaitForTheWindow(t *testing.T) {
 	t.Parallel()
 	withFleet(t, 1, func(f *fleet) {
-		noError(f.T, formatlevel.Upgrade(f.Context(), f.cat))
 		w := f.start("a", smallWindow(producerwindow.Limits{}))
 		appendsOnce(f.T, w.Writer, 0, 10, AckShared)
 		w.kill()
@@ -196,7 +190,6 @@ func TestOnlyUnknownProducersWaitForTheWindow(t *testing.T) {
 func TestKafkaBatchIsNeverStoredUnchecked(t *testing.T) {
 	t.Parallel()
 	withFleet(t, 1, func(f *fleet) {
-		noError(f.T, formatlevel.Upgrade(f.Context(), f.cat))
 		createTopic(f.T, f.cat)
 		w := f.start("a", smallWindow(producerwindow.Limits{}))
 		for n := range 10 {
@@ -231,7 +224,6 @@ func (d *unreadableKey) Get(ctx context.Context, key string, r objstore.Range, i
 func TestFullWindowDelaysNewKafkaProducersUntilOthersExpire(t *testing.T) {
 	t.Parallel()
 	withFleet(t, 1, func(f *fleet) {
-		noError(f.T, formatlevel.Upgrade(f.Context(), f.cat))
 		createTopic(f.T, f.cat)
 		head := txn.Head{Next: 32, Open: []txn.Running{{Number: 16}}}
 		_, err := f.cat.UpdateState(f.Context(), head.Put())
@@ -261,7 +253,6 @@ func TestFullWindowDelaysNewKafkaProducersUntilOthersExpire(t *testing.T) {
 func TestFullWindowDelaysNewNativeProducersAndForgetsNone(t *testing.T) {
 	t.Parallel()
 	withFleet(t, 1, func(f *fleet) {
-		noError(f.T, formatlevel.Upgrade(f.Context(), f.cat))
 		small := smallWindow(producerwindow.Limits{Native: 8})
 		w := f.start("a", small)
 		appendsOnce(f.T, w.Writer, 0, 12, AckShared)

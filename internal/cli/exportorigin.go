@@ -65,7 +65,7 @@ func (a *rowCommands) connectExport(ctx context.Context, f *exportFlags) (*expor
 
 func explainExportServer(err error) error {
 	if p, ok := errors.AsType[*client.Problem](err); ok && p.Code == "no-such-route" {
-		return fmt.Errorf("%s does not serve exports; use a writer or reader of release 0.7.0 or later, or pass --catalog and --store instead of --server", p.Server)
+		return fmt.Errorf("%s does not serve exports; use a writer or reader, or pass --catalog and --store instead of --server", p.Server)
 	}
 	if errors.Is(err, client.ErrCut) || errors.Is(err, client.ErrUnavailable) {
 		return fmt.Errorf("%w; run the same command to continue", err)

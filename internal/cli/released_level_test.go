@@ -24,6 +24,7 @@ import (
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/journal"
+	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -187,6 +188,38 @@ func TestAnOlderProcessPreventsTheMigration(t *testing.T) {
 		cli(t, "", d.args("topology", "set", "--shards", "1")...).want(t, exitOK)
 		d.checkLevel(t, firstWithErasures)
 	})
+}
+
+// storeForcedDelete adds the record that rm --force of release 0.6.0 leaves for a killed writer.
+func (d *dataSet) storeForcedDelete(t *testing.T, stream string) {
+	t.Helper()
+	d.withNode(t, func(n *node.Node) {
+		row, err := n.Catalog.Chain(t.Context(), segment.Chain{Epoch: 3, Shard: segment.ShardOf(stream, 2)})
+		stopOnError(t, err)
+		f := stranded.Forced{
+			Key: statetable.RebuildForced + stream, State: stranded.Committed, Target: stranded.Name(stream),
+			Epoch: 3, Shard: row.Shard, Shards: 2, Term: row.Term, From: row.NextSeq, LeaseEnd: row.LeaseEnd,
+		}
+		stopOnError(t, f.Store(t.Context(), n.Direct))
+	})
+}
+
+// The rows on the writer's disk are published only after another process has raised the level.
+func TestReleasedForcedDeleteOutlastsTheMigration(t *testing.T) {
+	t.Parallel()
+	d := openRelease(t, firstWithBackups, "sqlite")
+	d.storeForcedDelete(t, "large")
+	cli(t, "", d.args("upgrade", "--yes")...).want(t, exitOK)
+	cli(t, "", d.args("status", "--json", "--no-objects")...).want(t, exitOK, "forced_deletes")
+
+	w := d.startWriter(t, filepath.Join(d.dir, "writer"))
+	cli(t, "", "cat", "large", "--server", w.url).want(t, exitFailed, "deleted")
+	cli(t, "", "cat", streamOf(2, segment.ShardOf("large", 2)), "--server", w.url).want(t, exitOK, "unpublished 3")
+	if status := cli(t, "", "status", "--json", "--server", w.url).out; strings.Contains(status, "forced_deletes") {
+		t.Errorf("the delete is still pending: %s", status)
+	}
+	w.end(t)
+	d.checkConsistent(t)
 }
 
 func TestAStaleCatalogIsNotMigrated(t *testing.T) {

@@ -22,24 +22,15 @@ type bulkLoad struct {
 	sent     int // rows per stream
 	acked    []sdk.Appended
 	confirms atomic.Int64
-	old      atomic.Bool // the writer behaves like release 0.6.0
 }
 
 func newBulkLoad(t *testing.T, streams int, ack sdk.Ack) *bulkLoad {
 	l := &bulkLoad{site: newSite(t, 2), streams: streams}
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		confirms := strings.HasSuffix(r.URL.Path, "/confirm")
-		switch {
-		case l.old.Load() && confirms:
-			http.NotFound(w, r)
-		case l.old.Load() && r.URL.Query().Has("confirm"):
-			writeProblem(w, problemOf(checkQuery("confirm=later", nil)))
-		default:
-			if confirms {
-				l.confirms.Add(1)
-			}
-			l.serveWriter(w, r)
+		if strings.HasSuffix(r.URL.Path, "/confirm") {
+			l.confirms.Add(1)
 		}
+		l.serveWriter(w, r)
 	}))
 	t.Cleanup(front.Close)
 	c, err := sdk.New(sdk.Config{URL: front.URL, HTTP: front.Client(), Patience: -1})
@@ -103,9 +94,8 @@ func TestSendStoresRowsOnceAndInOrder(t *testing.T) {
 				l.append(fmt.Sprint("other", i), "a", "b", "c")
 			}
 		},
-		"reshard":               func(l *bulkLoad) { l.reshard(3) },
-		"takeover and reshard":  func(l *bulkLoad) { l.takeover(false); l.reshard(3) },
-		"an older writer takes": func(l *bulkLoad) { l.flush(); l.send(1); l.takeover(false); l.old.Store(true) },
+		"reshard":              func(l *bulkLoad) { l.reshard(3) },
+		"takeover and reshard": func(l *bulkLoad) { l.takeover(false); l.reshard(3) },
 	}
 	for name, event := range events {
 		for _, c := range []struct{ streams, callsAfter int }{{1, 0}, {1, 3}, {8, 0}, {8, 3}} {

@@ -2,6 +2,7 @@ package formatlevel
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/strandline/strandline/catalog"
@@ -56,6 +57,9 @@ func applyIfFinal(ctx context.Context, cat catalog.Catalog, w *witness.Witness, 
 		return apply(ctx, cat, w, f, owner.Term)
 	}
 	row, err := cat.Chain(ctx, f.Chain())
+	if errors.Is(err, catalog.ErrNotFound) {
+		return nil // it has no rows to trim, and salvage still reads the record
+	}
 	if err != nil {
 		return err
 	}

@@ -104,7 +104,7 @@ func Restore(ctx context.Context, o RestoreOptions) (_ Restored, err error) {
 	r.restoring, r.source.alias = true, alias{o.Topic, o.As, o.SourceID}
 	err = r.checkTarget(ctx)
 	if errors.Is(err, ErrUsage) {
-		return Restored{}, usageError(errors.New("the target does not accept restored topics; check that it is Strandline 0.5.0 or later, and that strandline upgrade has run"))
+		return Restored{}, usageError(errors.New("the target does not accept restored topics; check that it is a Strandline writer"))
 	}
 	if err != nil {
 		return Restored{}, err

@@ -120,7 +120,7 @@ func (r *run) close() {
 // If the user has no right to these names, the target decides later for each topic.
 func (r *run) checkTarget(ctx context.Context) error {
 	valid, invalid := probeName(1), probeName(2)
-	const advice = "--to must name Strandline 0.5.0 or later, so check that --from and --to are not swapped"
+	const advice = "--to must name a Strandline cluster, so check that --from and --to are not swapped"
 	got := r.target.apply(ctx, map[string]edit{
 		valid:   probeEdit(1),
 		invalid: {create: layout{partitions: 1}, state: importwire.State{Phase: "invalid"}},

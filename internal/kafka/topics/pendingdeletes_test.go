@@ -127,6 +127,17 @@ func TestMigrationKeepsAForcedDeleteUntilItsDiskReturns(t *testing.T) {
 	})
 }
 
+func TestForcedDeleteOfAnUnknownChainPreventsNoOpen(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		f := stranded.Forced{Key: "rebuild/forced/unknown", State: stranded.Committed, Target: stranded.Name("s"), Epoch: 9, Shards: 1, Term: 1}
+		x.Must(f.Store(t.Context(), x.Cat))
+		x.Must(x.migrate(x.Cat))
+		if left := sitetest.Must(stranded.ListForced(t.Context(), x.Cat))(t); len(left) != 1 {
+			t.Errorf("records %+v, want the one that was stored", left)
+		}
+	})
+}
+
 // An older owner has published the deleted rows, and its chain was closed before it trimmed them.
 func TestMigrationAppliesTheForcedDeleteOfAClosedChainThroughCrashes(t *testing.T) {
 	for writes, crashed := 0, true; crashed && !t.Failed(); writes++ {

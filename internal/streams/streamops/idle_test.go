@@ -7,14 +7,12 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 )
 
-// newIdleWorld has no writer, and the newest format level.
+// newIdleWorld has no writer.
 func newIdleWorld(t *testing.T) *world {
 	w := newWorld(t)
-	w.ok(formatlevel.ForceUpgrade(w.ctx, w.Catalog))
 	w.AssumeNoWriters()
 	return w
 }
@@ -74,13 +72,6 @@ func TestIdleRuleKeepsPartitions(t *testing.T) {
 	w.wantDeleted("a")
 	if err := w.ChangeRule(w.ctx, RuleChange{Prefix: topic.DefaultPrefix.Streams("orders"), Age: day, Idle: true}); !errors.Is(err, ErrInvalid) {
 		t.Errorf("a rule for a topic: %v", err)
-	}
-}
-
-func TestIdleRuleNeedsTheNewestFormatLevel(t *testing.T) {
-	w := newWorld(t)
-	if err := w.ChangeRule(w.ctx, RuleChange{Prefix: "wf/", Age: day, Idle: true}); !errors.Is(err, ErrInvalid) {
-		t.Errorf("before the upgrade: %v", err)
 	}
 }
 

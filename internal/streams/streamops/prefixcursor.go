@@ -13,7 +13,6 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/segment"
@@ -224,15 +223,8 @@ func (m *Manager) prefixCursorAtStart(ctx context.Context, id PrefixCursorID) (*
 	return c, nil
 }
 
-// checkNewPrefixCursor requires the format level at which every process that deletes rows marks the cursors.
+// checkNewPrefixCursor enforces the limit on their number.
 func (m *Manager) checkNewPrefixCursor(ctx context.Context) error {
-	level, err := formatlevel.Read(ctx, m.cat)
-	if err != nil {
-		return err
-	}
-	if level < formatlevel.Release07 {
-		return fmt.Errorf("%w: prefix cursors need format level 0.7.0; upgrade every process, and then run strandline upgrade", ErrInvalid)
-	}
 	page, err := m.state.ListState(ctx, prefixCursorKeys, "", maxCursors)
 	if err != nil {
 		return err

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/segment"
 )
@@ -15,7 +14,6 @@ import (
 func (w *world) prefixCursorAt(next segment.Seq) (progress func() *ChainProgress) {
 	w.T.Helper()
 	id := PrefixCursorID{"a", "c"}
-	w.ok(formatlevel.Initialize(w.ctx, w.Catalog))
 	w.ok(w.ResetPrefixCursor(w.ctx, id, &Receipt{Epoch: w.Chain.Epoch, Shards: []ShardReceipt{{Shard: w.Chain.Shard, At: PublishedPosition(next)}}}))
 	return func() *ChainProgress {
 		c, err := w.LoadPrefixCursor(w.ctx, id)
@@ -64,13 +62,6 @@ func TestAWatermarkOvertakesAPrefixCursorOnlyWithItsRows(t *testing.T) {
 	}
 }
 
-func TestPrefixCursorsNeedTheFormatLevel(t *testing.T) {
-	w := newWorld(t)
-	if err := w.CreatePrefixCursor(w.ctx, PrefixCursorID{"a", "c"}); !errors.Is(err, ErrInvalid) {
-		t.Errorf("got %v, want ErrInvalid", err)
-	}
-}
-
 func TestRebalancingSparesBusyMembersAndEndsEven(t *testing.T) {
 	chains := make([]*ChainProgress, 8)
 	for i := range chains {
@@ -113,7 +104,6 @@ func FuzzParseReceipt(f *testing.F) {
 func TestCreatingACursorUploadsNothing(t *testing.T) {
 	w := newWorld(t)
 	w.write("a")
-	w.ok(formatlevel.Initialize(w.ctx, w.Catalog))
 	m := New(journal.New(w.Catalog, w.Classes).Catalog(), w.Classes, nil)
 	wantEntries := func(want bool) {
 		t.Helper()

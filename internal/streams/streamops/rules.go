@@ -12,7 +12,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/timetext"
-	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
@@ -109,15 +108,8 @@ func ParseIdle(text string) (time.Duration, error) {
 	return idle, nil
 }
 
-// checkIdleRule refuses an idle rule that an older release could meet, or that names only topics.
+// checkIdleRule refuses an idle rule that names only topics.
 func (m *Manager) checkIdleRule(ctx context.Context, prefix string) error {
-	level, err := formatlevel.Read(ctx, m.cat)
-	if err != nil {
-		return err
-	}
-	if level < formatlevel.Release07 {
-		return fmt.Errorf("%w: version 0.6.0 can still use this deployment, and does not know idle rules; upgrade all processes, then run strandline upgrade", ErrInvalid)
-	}
 	topics, err := topic.LoadPrefix(ctx, m.state)
 	if err != nil {
 		return err

@@ -55,8 +55,6 @@ func nextStep(err error) string {
 		return "abandon the import to keep what was copied, or delete the topic in the target"
 	case isAny(err, ErrSourceChanged, ErrMismatch):
 		return "delete the topic in the target and import it again"
-	case isAny(err, kerr.InvalidTimestamp):
-		return "upgrade the target's writers and run the import again"
 	case isAny(err, kerr.TopicAuthorizationFailed):
 		return "grant Read on the topic in the source and All in the target, and run the import again"
 	}

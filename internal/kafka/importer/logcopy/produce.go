@@ -118,8 +118,5 @@ func produceError(p kmsg.ProduceResponseTopicPartition) error {
 	if err != nil && p.ErrorMessage != nil {
 		err = fmt.Errorf("%w (%s)", err, *p.ErrorMessage)
 	}
-	if errors.Is(err, kerr.InvalidTimestamp) { // 0.5.0's own message advises deleting the record
-		return fmt.Errorf("%w; you need not delete any record, because writers newer than 0.5.0 import every timestamp", err)
-	}
 	return err
 }

@@ -8,9 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 )
@@ -168,12 +166,5 @@ func TestVerificationFindsADifferenceBeforeTheSeam(t *testing.T) {
 		} else if !errors.Is(err, ErrMismatch) || !strings.Contains(err.Error(), "offset 5:") {
 			t.Errorf("%+v: Finish returned %v", test, err)
 		}
-	}
-}
-
-func TestARefusedTimestampAdvisesAnUpgrade(t *testing.T) {
-	err := produceError(kmsg.ProduceResponseTopicPartition{ErrorCode: kerr.InvalidTimestamp.Code, ErrorMessage: new("delete that record")})
-	if !isPermanent(err) || !strings.Contains(err.Error(), "0.5.0") || !strings.Contains(nextStep(err), "upgrade") {
-		t.Errorf("got %v; %s", err, nextStep(err))
 	}
 }

@@ -82,7 +82,7 @@ type Producer struct {
 	GroupRepeated bool `json:"group_repeated,omitempty"`
 	// GroupUses covers the epoch's latest MaxGroups groups.
 	GroupUses []GroupUse `json:"group_uses,omitempty"`
-	// Consumes means that a transaction of this ID has had a group. Only release 0.4.0 reads it.
+	// Consumes means that a transaction of this ID has had a group.
 	Consumes bool `json:"consumes,omitempty"`
 	// Session is the one in which the producer last changed the record.
 	Session catalog.Session `json:"session,omitempty"`
