@@ -74,9 +74,6 @@ func (e *erasing) check(ctx context.Context) error {
 	if e.trimmer == nil || e.streams == nil {
 		return ErrCannotDelete
 	}
-	if err := e.checkReceiptLevel(ctx); err != nil {
-		return err
-	}
 	e.commit.Request = e.NewReceipt(erasure.KindErase, q.Reference, e.selection)
 	err = e.checkUnprotected(ctx)
 	if q.DryRun && errors.Is(err, streamops.ErrProtected) {

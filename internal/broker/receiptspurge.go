@@ -72,7 +72,7 @@ type receiptRun struct {
 	narrowed bool
 }
 
-// newReceiptRun checks a request. Below the format level of receipts, a plain purge runs without one.
+// newReceiptRun checks a request.
 func (s *Session) newReceiptRun(ctx context.Context, purges bool, p Purge) (*receiptRun, error) {
 	r := &receiptRun{session: s, purge: p}
 	if !purges && p.Reference != "" {
@@ -84,19 +84,12 @@ func (s *Session) newReceiptRun(ctx context.Context, purges bool, p Purge) (*rec
 	if err := erasure.CheckReference(p.Reference); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	err := s.checkReceiptLevel(ctx)
-	optional := p.Kind == erasure.KindPurge && p.Reference == ""
-	if optional && errors.Is(err, errNoReceipts) {
-		return r, nil
-	}
-	if err != nil {
-		return nil, err
-	}
 	selection := erasure.SelectionOf("prefix", p.Prefixes...)
 	if p.Stream != "" {
 		selection = streamSet{name: p.Stream}.selection()
 	}
 	r.wanted, r.receipt = true, s.NewReceipt(p.Kind, p.Reference, selection)
+	var err error
 	r.search, err = s.searchOf(ctx, &p)
 	return r, err
 }

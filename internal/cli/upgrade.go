@@ -23,6 +23,9 @@ func upgradeEffects(level formatlevel.Level, acks acklevel.Change) string {
 	if level < formatlevel.Release06 {
 		text += "  - Kafka batches are stored and fetched as their producer compressed them, so consumers need that codec.\n"
 	}
+	if level < formatlevel.Release08 {
+		text += "  - The pending receipt of an erasure that searches many streams takes less space in the catalog.\n"
+	}
 	if level < formatlevel.Newest {
 		text += "  - Versions up to 0.7.0 can never use this deployment again. First upgrade all processes, and all programs that read the bucket.\n"
 	}

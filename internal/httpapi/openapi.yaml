@@ -2270,7 +2270,7 @@ components:
         before:
           description: A time, or a duration ago such as 7d. Deletes the rows up to the first whose ts is this time or later. A time without a zone is UTC.
           type: string
-    ReceiptID: {type: string, description: "The ID of a receipt. Below format level 0.7.0, a purge has none."}
+    ReceiptID: {type: string, description: "The ID of a receipt."}
     ReceiptPage:
       type: object
       required: [receipts]

@@ -130,24 +130,6 @@ func TestARefusedPurgeLeavesNoReceipt(t *testing.T) {
 	}
 }
 
-func TestReceiptsNeedTheirFormatLevel(t *testing.T) {
-	x := newTeams(t)
-	_, err := x.near.site.cat.UpdateState(t.Context(), catalog.StateChange{Key: statetable.RebuildAfter06, Delete: true, Expect: catalog.AnyVersion})
-	x.near.site.must(err)
-	path := x.appendRows("a/", 0, 2)
-	for request, body := range map[string]string{
-		"DELETE " + path + "?purge=true&reference=T-1": "", "DELETE /v1/streams?prefix=a/&purge=true&reference=T-1": "",
-		"POST " + path + "/trim?purge=true": `{"below":2}`,
-	} {
-		if got := x.want(400, "root", request, body); !strings.Contains(got, "strandline upgrade") {
-			t.Errorf("%s: %s", request, got)
-		}
-	}
-	if got := x.want(200, "root", "DELETE "+path+"?purge=true", ""); !strings.Contains(got, `"purging":true`) || strings.Contains(got, "receipt") {
-		t.Errorf("a plain purge returned %s", got)
-	}
-}
-
 func TestAPurgeRecordsItsTokensLimit(t *testing.T) {
 	x := newReceiptTeams(t)
 	x.appendRows("a/", 0, 1)

@@ -1,7 +1,6 @@
 package streamops
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"testing"
