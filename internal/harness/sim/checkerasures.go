@@ -17,7 +17,7 @@ import (
 const (
 	ruleErasedRead Rule = "I17 read"    // no read that begins after an erasure returns its rows
 	ruleErasedOnly Rule = "I17 only"    // it removes no other row
-	ruleReceipt    Rule = "I17 receipt" // its receipt survives, and becomes complete once no bucket has its rows
+	ruleReceipt    Rule = "I17 receipt" // its receipt survives, finishes once no bucket has its rows, and is partial if rows were unchecked
 )
 
 // erasureState is what erasures may have done to a record, and have done.
@@ -37,20 +37,28 @@ type erasureLedger struct {
 type promisedReceipt struct {
 	id       string
 	rows     []*record
-	complete bool
+	hasGaps  bool
+	finished bool
 }
 
 // beginErasure draws acknowledged rows of some streams, often the newest. It returns nil if there are none.
 func (k *checker) beginErasure(name string, rng *rand.Rand, streams ...string) *erasureRequest {
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
-	acked := slices.DeleteFunc(slices.Clone(k.model.records), func(r *record) bool { return r.acked == "" || !slices.Contains(streams, r.stream) })
+	acked := slices.DeleteFunc(slices.Clone(k.model.records), func(r *record) bool {
+		isHole := r.imported != nil && r.imported.isHole()
+		return r.acked == "" || isHole || !slices.Contains(streams, r.stream)
+	})
 	if len(acked) == 0 {
 		return nil
 	}
 	q := &erasureRequest{stream: name, began: time.Now()}
 	for range 1 + rng.IntN(3) {
 		r := acked[len(acked)-1-rng.IntN(min(len(acked), 1<<rng.IntN(7)))]
+		if r.isUncertain() {
+			q.uncertain = append(q.uncertain, r)
+			continue
+		}
 		q.rows = append(q.rows, r)
 		k.allowErasure(r)
 		for _, older := range k.olderValues(r) {
@@ -81,9 +89,13 @@ func (k *checker) olderValues(r *record) []*record {
 func (k *checker) erasureSucceeded(q *erasureRequest, result erasureResult) {
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
-	receipt := &promisedReceipt{id: result.Receipt}
+	receipt := &promisedReceipt{id: result.Receipt, hasGaps: result.Unchecked > 0}
 	k.erasures.receipts = append(k.erasures.receipts, receipt)
-	if result.Unchecked > 0 {
+	k.reportedUncertain(q, result)
+	if k.sim.cfg.erasesByField() {
+		k.sim.cover.hitLocked(k.sim, "erasure by field")
+	}
+	if result.Unchecked > uint64(len(q.uncertain)) {
 		k.sim.cover.hitLocked(k.sim, "erasure with unchecked rows")
 		if k.sim.cfg.strict && k.erasures.failoverAt.Before(q.began) {
 			k.violated(ruleErasedRead, "an erasure of %q left %d rows unchecked, although nothing was lost or reported: %+v", q.stream, result.Unchecked, result.sample)
@@ -177,16 +189,16 @@ func (k *checker) plainGap(stream string, at segment.Pos) {
 	k.sim.cover.hitLocked(k.sim, "erased row replaced with a gap")
 }
 
-// checkReceipts follows each change of the catalog. It checks the buckets when a receipt becomes complete.
+// checkReceipts follows each change of the catalog. It checks the buckets when a receipt is no longer pending.
 func (k *checker) checkReceipts() {
 	for _, promised := range k.erasures.receipts {
-		if promised.complete {
+		if promised.finished {
 			continue
 		}
 		if stored := k.storedReceipt(promised.id); stored != nil && stored.State != erasure.Pending {
-			promised.complete = true
-			k.sim.cover.hitLocked(k.sim, "receipt complete")
-			k.noCopyOf(promised)
+			promised.finished = true
+			k.sim.cover.hitLocked(k.sim, "receipt "+string(stored.State))
+			k.receiptIsTrue(promised, stored)
 		}
 	}
 }
@@ -199,6 +211,20 @@ func (k *checker) storedReceipt(id string) *erasure.Receipt {
 	return &found[0]
 }
 
+// receiptIsTrue relies on the requests having no reference, so that none closes the gaps of another.
+func (k *checker) receiptIsTrue(promised *promisedReceipt, stored *erasure.Receipt) {
+	if isPartial := stored.State == erasure.Partial; isPartial != promised.hasGaps {
+		k.violated(ruleReceipt, "receipt %s is %s with the gaps %v, but its request reported unchecked rows: %t", promised.id, stored.State, stored.Gaps(), promised.hasGaps)
+	}
+	k.noCopyOf(promised)
+}
+
+// isIn compares checksums, because after a failover another row can have the record's position.
+func (r *record) isIn(stored *timeline) bool {
+	rows, sum := stored.span(r.position(), r.position())
+	return rows > 0 && sum == r.sum
+}
+
 func (k *checker) noCopyOf(promised *promisedReceipt) {
 	for _, r := range promised.rows {
 		if !r.isErased() {
@@ -209,9 +235,8 @@ func (k *checker) noCopyOf(promised *promisedReceipt) {
 			if t == nil {
 				continue
 			}
-			rows, sum := t.span(at, at) // after a failover, another row can have its position
-			if isOwn := rows > 0 && sum == r.sum; isOwn && k.model.stream(r.stream).has(got{at, sum}) && k.sim.stands(key) {
-				k.violated(ruleReceipt, "receipt %s is complete, but %s has %q at %s of %q", promised.id, key, short(r.payload), at, r.stream)
+			if r.isIn(t) && k.model.stream(r.stream).has(got{at, r.sum}) && k.sim.stands(key) {
+				k.violated(ruleReceipt, "receipt %s is finished, but %s has %q at %s of %q", promised.id, key, short(r.payload), at, r.stream)
 				return
 			}
 		}
@@ -245,7 +270,7 @@ func (k *checker) receiptsComplete() {
 		case stored == nil:
 			k.violated(ruleReceipt, "receipt %s was acknowledged, but the catalog does not have it", promised.id)
 		case stored.State != erasure.Pending:
-			k.noCopyOf(promised)
+			k.receiptIsTrue(promised, stored)
 		case !k.excusedByLostObject():
 			k.violated(ruleReceipt, "receipt %s is still pending: %+v", promised.id, stored.Reasons)
 		}

@@ -10,7 +10,7 @@ import (
 
 // rulePrefix is the promise of a prefix cursor:
 //
-//   - A member receives a row only after every earlier row of its stream was handled. Deleted rows are
+//   - A member receives a row only after every earlier row of its stream was handled or erased. Deleted rows are
 //     exempt only once a member has asked to skip them.
 //   - An acknowledged row is not delivered again.
 //   - While two members have their leases, they do not work on the same stream.
@@ -87,6 +87,9 @@ func (k *checker) addBatch(b *prefixBatch, lines []line) (earlier []*prefixBatch
 	defer k.sim.applying.Unlock()
 	ledger, now := &k.prefix, time.Now()
 	b.lines, b.received = lines, now
+	for i := range lines {
+		k.returned(b.member.name, b.pulled, k.model.byPayload[lines[i].text()])
+	}
 	if len(ledger.batches) == 0 && ledger.cuts > 0 {
 		ledger.mayOmit = true
 	}
@@ -120,6 +123,9 @@ func (k *checker) checkStreamOfBatch(b *prefixBatch, rows []line, earlier []*pre
 			continue
 		}
 		for ; next < t.find(row.at); next++ {
+			if k.erasableAt(stream, t.at[next]) != nil {
+				continue
+			}
 			if !slices.ContainsFunc(earlier, func(e *prefixBatch) bool {
 				return e.has(t.row(next)) && !e.handled.IsZero() && !e.handled.After(b.received)
 			}) {

@@ -87,7 +87,7 @@ func Wanted() (out []string) {
 	add("duty reclaim: ", "done", "refs retired", "refs straddling", "watermarks raised")
 	add("duty teardown: ", "done", "refs retired")
 	add("duty sweep: ", "done", "uploads aborted")
-	add("", "erase fine", "erased row replaced with a gap", "receipt complete")
+	add("", "erase fine", "erasure by field", "erased row replaced with a gap", "receipt complete", "receipt partial")
 	add("database ", "restart", "promotion", "promotion without unacknowledged commits")
 	add("", readHeldBack, readRepeated)
 	add("database maintenance with ", string(writersRun), string(oneWriterDies), string(allWritersDie), string(writersStop))

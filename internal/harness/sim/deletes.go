@@ -2,6 +2,7 @@ package sim
 
 import (
 	"encoding/json"
+	"maps"
 	"net/http"
 	"time"
 
@@ -35,6 +36,11 @@ func (c *Config) callers() map[string]func(*httpClient) {
 	}
 	if c.deletes {
 		return deleteCallers
+	}
+	if c.prefixCursor && c.erases {
+		both := maps.Clone(prefixCallers)
+		both[eraser] = erasingCallers[eraser]
+		return both
 	}
 	if c.prefixCursor {
 		return prefixCallers

@@ -20,10 +20,13 @@ import (
 // erasurePace is the longest pause between two erasures of one client.
 const erasurePace = 20 * time.Second
 
+// eraser is the client that erases over HTTP.
+const eraser = "c13"
+
 // erasingCallers replace callers in a run with brokers and erasures.
 var erasingCallers = map[string]func(*httpClient){
 	"c1": (*httpClient).append, "c2": (*httpClient).append, "c3": (*httpClient).follow,
-	"c5": (*httpClient).consume, "c6": (*httpClient).read, "c13": (*httpClient).erase,
+	"c5": (*httpClient).consume, "c6": (*httpClient).read, eraser: (*httpClient).erase,
 }
 
 // WithErasures adds a client that erases a few rows now and then. With brokers it erases a prefix over HTTP.
@@ -33,11 +36,13 @@ func (c Config) WithErasures() Config {
 	return c
 }
 
-// erasureRequest names its rows by the text with which their payloads begin.
+// erasureRequest names its rows by a field, or by the text with which their payloads begin.
 type erasureRequest struct {
 	stream string // or a prefix
 	rows   []*record
-	began  time.Time
+	// uncertain rows have a requested value in another case.
+	uncertain []*record
+	began     time.Time
 }
 
 // erasureResult is what the checker needs of a response.
@@ -47,19 +52,12 @@ type erasureResult struct {
 	sample    []streamops.Unchecked
 }
 
-func (q *erasureRequest) texts() (texts []string) {
-	for _, r := range q.rows {
-		texts = append(texts, r.payload[:len("row ")+strings.IndexByte(r.payload[len("row "):], ' ')+1])
-	}
-	return texts
-}
-
 // eraseAt runs a request in a writer.
 func (p *process) eraseAt(ctx context.Context, session *broker.Session, q *erasureRequest) error {
 	if err := formatlevel.Upgrade(ctx, p.catalog); err != nil {
 		return err
 	}
-	matcher, err := rowformat.NewMatcher(rowformat.Criteria{Contains: q.texts()})
+	matcher, err := rowformat.NewMatcher(q.criteria())
 	if err != nil {
 		p.sim.check.violated(ruleStart, "%s: %v", p.name, err)
 		return err
@@ -144,12 +142,14 @@ func (c *httpClient) erase() {
 	}
 	c.p.repeatErasure(c.p.ctx, k.beginErasure(prefix, c.rng, streamNames[:2]...), func(q *erasureRequest) error {
 		body, _ := json.Marshal(struct { // it cannot fail
-			Prefix   string   `json:"prefix"`
-			Contains []string `json:"contains"`
-		}{prefix, q.texts()})
+			Prefix   string              `json:"prefix"`
+			Contains []string            `json:"contains,omitempty"`
+			Where    map[string][]string `json:"where,omitempty"`
+		}{prefix, q.criteria().Contains, q.criteria().Where})
 		r := c.send(http.MethodPost, "erasures", string(body), http.Header{"Content-Type": {"application/json"}})
 		refusals := []string{"unpublished-rows", "unchecked-rows"}
-		if strings.Contains(r.end.Detail, "no stream has the prefix") { // they were forgotten, or lost before their upload
+		// The rows were deleted, or lost before their upload.
+		if strings.Contains(r.end.Detail, "no stream has the prefix") || strings.Contains(r.end.Detail, "no row has the field") {
 			refusals = append(refusals, "invalid-request")
 		}
 		if code := c.outcome("erase", &r, refusals...); code != "fine" && code != "unchecked-rows" {

@@ -11,6 +11,7 @@ import (
 var erasureSeeds = flag.Uint64("erasureseeds", 12, "how many seeds TestErasuresOverHTTP runs, starting at -from")
 
 // TestErasuresOverHTTP erases a prefix through any writer, while clients follow, pull and read. Half of the seeds mirror.
+// In a third, the clients share a prefix cursor instead.
 func TestErasuresOverHTTP(t *testing.T) {
 	t.Parallel()
 	seeds, coverage := *erasureSeeds, sim.Coverage{}
@@ -19,6 +20,9 @@ func TestErasuresOverHTTP(t *testing.T) {
 	}
 	for n := *from; n < *from+seeds; n++ {
 		cfg := sim.Default(n).WithBrokers().WithErasures()
+		if n/2%3 == 1 {
+			cfg = sim.Default(n).WithPrefixCursor().WithErasures()
+		}
 		if n/4%2 == 1 {
 			cfg = cfg.WithMirror()
 		}
@@ -34,7 +38,7 @@ func TestErasuresOverHTTP(t *testing.T) {
 	if seeds < 12 {
 		return
 	}
-	for _, what := range coverage.Missing([]string{"broker erase fine", "erased row replaced with a gap", "receipt complete"}) {
+	for _, what := range coverage.Missing([]string{"broker erase fine", "erased row replaced with a gap", "receipt complete", "erasure by field", "broker prefix pull fine"}) {
 		t.Errorf("no seed had: %s", what)
 	}
 }

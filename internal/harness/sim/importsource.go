@@ -143,7 +143,7 @@ func (b sourceBuilder) addBatch(log *sourceLog) {
 
 func (b sourceBuilder) addRecord(log *sourceLog, in *batch) *topic.Record {
 	b.sim.model.rows++
-	r := &record{payload: payloadOf(b.sim.model.rows, 20), batch: in}
+	r := &record{payload: b.sim.cfg.payload(b.sim.model.rows, 20), batch: in}
 	item := b.add(log, r, log.end+1)
 	at := r.attempted.Add(time.Duration(b.rng.IntN(1000)) * time.Millisecond).Truncate(time.Millisecond)
 	item.content = &topic.Record{

@@ -142,7 +142,7 @@ func (m *model) attempt(p *process, stream string, n, size int) []*record {
 	for i := range out {
 		m.rows++
 		// The number is of the client's own: two clients may come in either order.
-		r := &record{payload: payloadOf(m.rows, size), stream: stream, machine: p.machine, attempted: time.Now()}
+		r := &record{payload: p.sim.cfg.payload(m.rows, size), stream: stream, machine: p.machine, attempted: time.Now()}
 		if p.machine != nil { // otherwise the acknowledgement sets both
 			r.life = p.machine.life
 		}

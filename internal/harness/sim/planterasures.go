@@ -45,6 +45,8 @@ func erasurePlants() []Plant {
 				return v
 			}
 		}}),
+		plant("it erases uncertain rows", []Rule{ruleErasedOnly, "I7", ruleSkipped}, decidingDoubt(true)),
+		plant("it reports no uncertain row", read, decidingDoubt(false)),
 		plant("an older value of the key stays", read, above(func(_ string, c catalog.Catalog) catalog.Catalog {
 			return misreadsState{c, "(*erasing).attempt", "compact", "delete"}
 		}), withOnlyCompactedTopic),
@@ -58,6 +60,19 @@ func erasurePlants() []Plant {
 			return d
 		}}, func(cfg *Config) { cfg.Buckets = 2 }),
 	}
+}
+
+// decidingDoubt takes every uncertain row for a match, or for none.
+func decidingDoubt(matches bool) Hooks {
+	return Hooks{Match: func(match streamops.Match) streamops.Match {
+		return func(row *segment.Row, partition bool) streamops.Verdict {
+			v := match(row, partition)
+			if v.Doubt != "" {
+				v.Matches, v.Doubt = matches, ""
+			}
+			return v
+		}
+	}}
 }
 
 func withOnlyCompactedTopic(cfg *Config) {

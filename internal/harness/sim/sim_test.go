@@ -133,8 +133,8 @@ func hasTransactions(n uint64) bool { return hasTopics(n) && n%13 > 6 }
 // hasImports selects a quarter of the seeds with topics, by a modulus that no other choice uses.
 func hasImports(n uint64) bool { return hasTopics(n) && n%31%4 == 1 }
 
-// hasErasures selects a quarter of the seeds without imports, by a modulus that no other choice uses.
-func hasErasures(n uint64) bool { return n%37%4 == 2 && !hasImports(n) }
+// hasErasures selects a quarter of the seeds, by a modulus that no other choice uses.
+func hasErasures(n uint64) bool { return n%37%4 == 2 }
 
 func hasShortWindow(n uint64) bool { return n%17 == 9 || *short }
 
