@@ -91,7 +91,8 @@ func severityOf(number int32, text []byte) Severity {
 	return severityOfText(text)
 }
 
-// severityOfText knows OpenTelemetry's names, and those of syslog and the common logging libraries.
+// severityOfText knows OpenTelemetry's names, and those of syslog and the common logging libraries,
+// with the levels of the example mappings in OpenTelemetry's logs data model.
 // It ignores numbers, because libraries count in different directions.
 func severityOfText(text []byte) Severity {
 	var buffer [len("INFORMATIONAL")]byte
@@ -123,12 +124,12 @@ func severityOfText(text []byte) Severity {
 		return Warn
 	case "ERROR", "ERR", "E", "SEVERE":
 		return Error
-	case "FATAL", "FTL", "F", "CRITICAL", "CRIT", "PANIC", "DPANIC":
+	case "CRIT", "DPANIC":
+		return Error + 1
+	case "ALERT", "PANIC":
+		return Error + 2
+	case "FATAL", "FTL", "F", "EMERGENCY", "EMERG", "CRITICAL": // .NET's and Python's highest level; syslog writes CRIT
 		return Fatal
-	case "ALERT":
-		return Fatal + 1
-	case "EMERGENCY", "EMERG":
-		return Fatal + 2
 	}
 	for level, known := range severityNames {
 		if string(name) == known {
