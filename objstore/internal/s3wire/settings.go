@@ -31,7 +31,7 @@ type Rule struct {
 }
 
 // NeedsRestore reports whether objects of a storage class cannot be read directly. The
-// infrequent-access classes, GLACIER_IR and MinIO's freely named tiers can.
+// infrequent-access classes and GLACIER_IR can.
 func NeedsRestore(class string) bool {
 	switch strings.ToUpper(strings.ReplaceAll(class, "_", "")) {
 	case "GLACIER", "DEEPARCHIVE", "ARCHIVE", "COLDARCHIVE", "DEEPCOLDARCHIVE":
@@ -73,12 +73,17 @@ func (a *Asked) Lifecycle(ex *Exchange, rules []Rule, err error) {
 	if !a.known(ex, LifecycleKey, err, "Expiry", "AbortsAfter") {
 		return
 	}
+	// MinIO reads through to its tiers, and its users may name one GLACIER or ARCHIVE.
+	readsAllClasses := fromMinIO(ex.Header())
 	for _, r := range rules {
+		r.Transitions = r.Transitions && !readsAllClasses
 		if r.Enabled {
 			a.rule(r)
 		}
 	}
 }
+
+func fromMinIO(h http.Header) bool { return strings.HasPrefix(h.Get("Server"), "MinIO") }
 
 // rule enters what touches the space. A rule that only takes a part of it, by tag or by
 // size, is entered all the same: any object may be among them. A rule for uploads counts

@@ -56,7 +56,7 @@ func (ex *Exchange) judge(err error) (kind, cause error) {
 	}
 	hint, kind := ex.judgeAnswer()
 	answer := &Answer{Status: ex.status, Code: ex.code, Message: ex.message, RequestID: ex.requestID, Hint: hint}
-	answer.fromMinIO = strings.HasPrefix(ex.header.Get("Server"), "MinIO")
+	answer.fromMinIO = fromMinIO(ex.header)
 	if ex.status < http.StatusMultipleChoices && ex.code == "" {
 		// A proper answer of success that the library could not read.
 		return ex.unknown(), errors.Join(answer, err)
