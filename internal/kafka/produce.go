@@ -208,7 +208,7 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 			}
 		}
 	}
-	req.throttle = chargeProduce(req.account, max(req.total, len(body)))
+	req.throttle = c.chargeProduce(max(req.total, len(body)))
 	c.backlog.judge(prompt && req.acks != 0, req.largest, h.clientID, c.host)
 	c.burst.leave(&c.backlog, req.total, time.Now())
 	respond = func() {

@@ -12,12 +12,15 @@ import (
 	"github.com/strandline/strandline/internal/server/access"
 )
 
-// A token's quota never fails a Kafka request. As in Kafka, the response tells the client how long to
-// pause, and the server does not read its next Produce before then.
+// A token's quota never fails a Kafka request. As in KIP-219, the response tells the client how long to
+// pause, and the server does not read that connection's next Produce before then. Clients extend their
+// timeouts only by what they were told, so any other wait is short.
 
 const (
 	// quotaPoll is how soon a throttled producer notices that its limit was raised.
 	quotaPoll = time.Second
+	// maxUnannouncedWait slows down a client that opens a connection for each batch, which Kafka does not.
+	maxUnannouncedWait = 2 * time.Second
 	// A fetch checks for a free read every readSlotPoll, for at least readThrottle. Without one, it gets
 	// no records and pauses for readThrottle.
 	readSlotPoll, readThrottle = 2 * time.Millisecond, 100 * time.Millisecond
@@ -29,9 +32,12 @@ func throttleMillis(d time.Duration) int32 {
 }
 
 // awaitAppendQuota holds no memory while it waits. It waits for the debt of all of the token's connections,
-// so reconnecting gains nothing, but only for the debt so far, so that other clients cannot starve this one.
+// but no longer than this one was told, or than maxUnannouncedWait.
 func (c *conn) awaitAppendQuota() {
 	left := c.account.AppendDelay()
+	if left > maxUnannouncedWait {
+		left = min(left, max(time.Until(c.pausedUntil), maxUnannouncedWait))
+	}
 	for left > 0 {
 		pause := min(left, quotaPoll)
 		if wakeup.Wait(c.waiting, pause) != nil {
@@ -54,11 +60,12 @@ func (c *conn) awaitTurn(bytes int) (acknowledged func()) {
 }
 
 // chargeProduce returns how long the client is to pause.
-func chargeProduce(account *access.Account, bytes int) time.Duration {
-	account.ChargeAppend(int64(bytes))
-	delay := account.AppendDelay()
+func (c *conn) chargeProduce(bytes int) time.Duration {
+	c.account.ChargeAppend(int64(bytes))
+	delay := c.account.AppendDelay()
 	if delay > 0 {
-		account.CountRefusal(access.AppendRate)
+		c.account.CountRefusal(access.AppendRate)
+		c.pausedUntil = time.Now().Add(delay)
 	}
 	return delay
 }

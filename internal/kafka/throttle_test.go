@@ -25,21 +25,27 @@ func TestProducerOverItsRateIsThrottled(t *testing.T) {
 		t.Fatalf("a batch far above one second's allowance: code %d, throttled for %d ms", code, resp.ThrottleMillis)
 	}
 
-	// Another connection of the token ignores the pause.
+	// Another connection of the token was not told to pause, so it gets a response long before the debt is paid.
+	resp = roundTrip[*kmsg.ProduceResponse](second, produceOf("t", -1, valueBatch("v")))
+	if code := resp.Topics[0].Partitions[0].ErrorCode; code != codeNone || resp.ThrottleMillis < 9_000_000 {
+		t.Fatalf("the first batch of another connection: code %d, throttled for %d ms", code, resp.ThrottleMillis)
+	}
+
+	// It then ignores the pause.
 	accounts := s.stack.Broker.Accounts()
 	before := accounts.Usage()[0].Requests
 	second.send(req)
 	eventually(t, "the request to arrive", func() bool { return accounts.Usage()[0].Requests > before })
-	if p := first.fetch(fetchOf("t", 0, 0)); p.HighWatermark != 1 {
+	if p := first.fetch(fetchOf("t", 0, 0)); p.HighWatermark != 2 {
 		t.Errorf("%d records are stored", p.HighWatermark)
 	}
 	entry.Quota.AppendRate = 0
 	replace(entry)
 	resp = receive[*kmsg.ProduceResponse](second, req)
-	if p := resp.Topics[0].Partitions[0]; p.ErrorCode != codeNone || p.BaseOffset != 1 || resp.ThrottleMillis != 0 {
+	if p := resp.Topics[0].Partitions[0]; p.ErrorCode != codeNone || p.BaseOffset != 2 || resp.ThrottleMillis != 0 {
 		t.Errorf("after the limit was removed: %+v, throttled for %d ms", p, resp.ThrottleMillis)
 	}
-	if u := accounts.Usage()[0]; u.AppendedBytes/100_000 != 2 || u.ReadBytes/100_000 != 1 || u.Refusals[access.AppendRate] != 1 {
+	if u := accounts.Usage()[0]; u.AppendedBytes/100_000 != 2 || u.ReadBytes/100_000 != 1 || u.Refusals[access.AppendRate] != 2 {
 		t.Errorf("counted %+v", u)
 	}
 }
