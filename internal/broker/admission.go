@@ -71,20 +71,20 @@ func (s *Session) assign(account *access.Account, a *Append) int64 {
 	return a.charged
 }
 
-// admitAppends charges a request to its caller, or refuses all of it.
-func (s *Session) admitAppends(appends []Append) error {
+// admitAppends charges a request to its caller and delays it, or refuses all of it.
+func (s *Session) admitAppends(ctx context.Context, appends []Append) error {
 	account, bytes := s.Account(), int64(0)
 	for i := range appends {
 		bytes += s.assign(account, &appends[i])
 	}
-	return admitBytes(account, bytes)
+	return admitBytes(ctx, account, bytes)
 }
 
-func admitBytes(account *access.Account, bytes int64) error {
+func admitBytes(ctx context.Context, account *access.Account, bytes int64) error {
 	if bytes == 0 {
 		return nil
 	}
-	return account.AdmitAppend(bytes)
+	return account.AdmitAppend(ctx, bytes)
 }
 
 // settleCharge follows an attempt at this writer. It counts new rows, and refunds rows that were not stored.

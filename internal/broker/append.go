@@ -71,7 +71,7 @@ func (s *Session) Append(ctx context.Context, a Append) (localtier.Result, error
 		return localtier.Result{}, err
 	}
 	account := s.Account()
-	if err := admitBytes(account, s.assign(account, &a)); err != nil {
+	if err := admitBytes(ctx, account, s.assign(account, &a)); err != nil {
 		return localtier.Result{}, err
 	}
 	a.namespace = namespace.ForPrefixes(r.Streams)

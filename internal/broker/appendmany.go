@@ -72,7 +72,7 @@ func (s *Session) appendAllowed(ctx context.Context, appends []Append) ([]Append
 	if err := s.CheckWriter(ctx, appends[0].Stream); err != nil {
 		return nil, err
 	}
-	if err := s.admitAppends(appends); err != nil {
+	if err := s.admitAppends(ctx, appends); err != nil {
 		return nil, err
 	}
 	if s.Forwards() {

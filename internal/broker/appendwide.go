@@ -18,7 +18,7 @@ func (s *Session) AppendWide(ctx context.Context, appends []Append) ([]AppendRes
 	if len(appends) <= MaxAppends {
 		return s.AppendMany(ctx, appends)
 	}
-	if err := s.admitAppends(appends); err != nil {
+	if err := s.admitAppends(ctx, appends); err != nil {
 		return nil, err
 	}
 	caller := s.caller

@@ -106,7 +106,7 @@ func logsFor(size int, streams ...string) plogotlp.ExportRequest {
 
 func TestAppendRateThroughTwoWriters(t *testing.T) {
 	t.Parallel()
-	s := newQuotaSite(t, "slow append --append-rate 1B", "logs append --append-rate 1B", "paced append,read --append-rate 10KiB", "free append")
+	s := newQuotaSite(t, "slow append --append-rate 1B", "logs append --append-rate 1B", "paced append,read --append-rate 10KiB", "free append", "burst append --append-rate 100KiB")
 	rows, large := "/v1/streams/"+s.far+"/rows", strings.Repeat("x", 10_000)
 
 	s.want(http.StatusOK, "slow", http.MethodPost, rows, large)
@@ -141,6 +141,14 @@ func TestAppendRateThroughTwoWriters(t *testing.T) {
 	if free, root := s.total(`bytes_total{caller="free",direction="in"}`), s.total(`bytes_total{caller="root",direction="in"}`); free < 10_000 || root != 0 {
 		t.Errorf("forwarded logs count %v bytes for their sender, and %v for the writer", free, root)
 	}
+
+	// A series of requests without pauses is delayed, as Fluent Bit needs. The first is more than a second of the rate.
+	body, err = logsFor(130_000, s.far).MarshalProto()
+	stopOnError(t, err)
+	s.want(http.StatusOK, "burst", http.MethodPost, "/v1/logs", string(body))
+	stopOnError(t, export("burst", logsFor(20_000, s.far)).Err())
+	s.want(http.StatusOK, "burst", http.MethodPost, rows, large)
+	s.want(http.StatusOK, "burst", http.MethodPost, "/v1/streams/"+s.near+"/rows", large)
 
 	// Only the owner is over its rate. A refusal would make the sender repeat the row of the other stream.
 	near, far := teamStream("paced", 0), teamStream("paced", 3)

@@ -72,10 +72,10 @@ func admitRead(session *broker.Session, r *http.Request, forwarded bool) (access
 	return session.Account().AdmitRead(forwarded)
 }
 
-// checkAppendRate refuses a token over its rate before its body takes memory. A confirmation has no body.
+// checkAppendRate refuses a token far over its rate before its body takes memory. A confirmation has no body.
 func checkAppendRate(w http.ResponseWriter, r *http.Request) error {
 	if r.ContentLength == 0 {
 		return nil
 	}
-	return accountOf(w).AdmitAppend(0)
+	return accountOf(w).CheckAppend(r.Context())
 }

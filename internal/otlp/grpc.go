@@ -140,7 +140,7 @@ func export(srv any, stream grpc.ServerStream) error {
 	token := access.Presented(metadata.ValueFromIncomingContext(stream.Context(), "authorization"))
 	account := e.r.Account(token)
 	account.CountRequest()
-	if err := account.AdmitAppend(0); err != nil { // before its message takes memory
+	if err := account.CheckAppend(stream.Context()); err != nil { // before its message takes memory
 		e.r.end(stream.Context(), 0, rejected{}, err)
 		return verdictOf(err).status().Err()
 	}

@@ -164,7 +164,7 @@ func (r *Receiver) store(ctx context.Context, token string, in request, mine *sh
 	last := d.sorter.take()
 	w.announce(last)
 	// A request is admitted whole, because its sender would repeat the rows that were stored before a refusal.
-	if err := mine.by.AdmitAppend(w.bytes); err != nil {
+	if err := mine.by.AdmitAppend(ctx, w.bytes); err != nil {
 		return 0, rejected{}, err
 	}
 	if windowed {

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/base/wakeup"
 )
 
 // Quota limits how much a token uses of each server. A zero field sets no limit.
@@ -24,6 +26,9 @@ type Quota struct {
 const (
 	// appendBurst is how much unused allowance a token can save up.
 	appendBurst = time.Second
+	// maxAppendWait is below the 5 s for which OpenTelemetry's Collector waits. Up to that, a delay is better than
+	// a refusal: Fluent Bit repeats a whole series of requests if one fails, and by default only once.
+	maxAppendWait = 4 * time.Second
 	// The rate's bounds keep the time that pays for a request within a Duration, and above zero.
 	minAppendRate, maxAppendRate = 1, 1 << 40
 )
@@ -108,24 +113,53 @@ func (a *Account) AppendDelay() time.Duration {
 	return time.Duration(max(a.paidAt.Load()-a.now(), 0))
 }
 
-// AdmitAppend charges bytes to the caller, unless its earlier appends have exceeded its rate. So a
-// request of any size passes, and delays the next one. With 0 bytes it only checks.
-func (a *Account) AdmitAppend(bytes int64) error {
+// AdmitAppend charges bytes to the caller, and waits until its earlier appends are paid for. So a request of
+// any size passes, and delays the next one. It refuses the request if that wait would be too long. A waiting
+// request counts towards the wait of the next, which bounds them all to a few seconds of the rate.
+// After an error, nothing is charged.
+func (a *Account) AdmitAppend(ctx context.Context, bytes int64) error {
 	rate := a.Quota().AppendRate
 	if rate == 0 {
 		return nil
 	}
-	for {
+	var wait time.Duration
+	for paid := false; !paid; {
 		paidAt, now := a.paidAt.Load(), a.now()
-		if wait := time.Duration(paidAt - now); wait > 0 {
-			a.CountRefusal(AppendRate)
-			detail := fmt.Sprintf("the token %q may append %s per second on this server; retry later, or raise append-rate in the token file", a.name, printable.Bytes(rate))
-			return &QuotaError{detail, wait}
+		wait = time.Duration(paidAt - now)
+		if err := a.refuseWait(ctx, wait); err != nil {
+			return err
 		}
-		if a.pay(paidAt, now, costAt(rate, bytes)) {
-			return nil
-		}
+		paid = a.pay(paidAt, now, costAt(rate, bytes))
 	}
+	if wait <= 0 {
+		return nil
+	}
+	a.CountRefusal(AppendRate)
+	if err := wakeup.Wait(ctx, wait); err != nil {
+		a.ChargeAppend(-bytes)
+		return err
+	}
+	return nil
+}
+
+// CheckAppend returns the refusal that AdmitAppend would, so that such a request takes no memory.
+func (a *Account) CheckAppend(ctx context.Context) error { return a.refuseWait(ctx, a.AppendDelay()) }
+
+func (a *Account) refuseWait(ctx context.Context, wait time.Duration) error {
+	if wait <= 0 {
+		return nil
+	}
+	limit := maxAppendWait
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline)/5*4) // the rest is for storing the rows
+	}
+	if wait <= limit {
+		return nil
+	}
+	a.CountRefusal(AppendRate)
+	detail := fmt.Sprintf("the token %q may append %s per second on this server; retry later, or raise append-rate in the token file",
+		a.name, printable.Bytes(a.appendRate.Load()))
+	return &QuotaError{detail, wait}
 }
 
 // ChargeAppend charges bytes that cannot be refused. A negative number is a refund.

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -17,24 +18,24 @@ func TestAppendRate(t *testing.T) {
 		}
 		a := withRate(1000)
 		time.Sleep(time.Hour) // it saves up one second
-		if err := a.AdmitAppend(5000); err != nil {
+		if err := a.AdmitAppend(t.Context(), 6000); err != nil {
 			t.Fatalf("a request above one second's allowance: %v", err)
 		}
-		if refused, ok := errors.AsType[*QuotaError](a.AdmitAppend(1)); !ok || refused.RetryAfter != 4*time.Second {
+		if refused, ok := errors.AsType[*QuotaError](a.AdmitAppend(t.Context(), 1)); !ok || refused.RetryAfter != 5*time.Second {
 			t.Fatalf("the next request: %v", refused)
 		}
+		time.Sleep(5 * time.Second)
 		admitted := 0
-		for range 1400 {
-			time.Sleep(10 * time.Millisecond)
-			if a.AdmitAppend(100) == nil {
-				admitted++
+		for end := time.Now().Add(10 * time.Second); time.Now().Before(end); admitted++ {
+			if err := a.AdmitAppend(t.Context(), 2000); err != nil {
+				t.Fatalf("a sender without pauses: %v", err)
 			}
 		}
-		if admitted != 101 {
-			t.Errorf("%d requests of 100 bytes passed in 10 s", admitted)
+		if admitted != 6 {
+			t.Errorf("%d requests of 2,000 bytes passed in 10 s", admitted)
 		}
 		a.ChargeAppend(1 << 20)
-		if err := withRate(2000).AdmitAppend(1); err != nil {
+		if err := withRate(2000).AdmitAppend(t.Context(), 1); err != nil {
 			t.Errorf("after the limit was raised: %v", err)
 		}
 		if got := accounts.Limited(); len(got) != 1 || got[0].AppendRate != 2000 {
@@ -43,6 +44,32 @@ func TestAppendRate(t *testing.T) {
 		time.Sleep(LimitedWindow)
 		if got := accounts.Limited(); len(got) != 0 {
 			t.Errorf("still limited: %v", got)
+		}
+	})
+}
+
+func TestAppendsThatWaitForTheirRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var accounts Accounts
+		a := accounts.OfToken(Rights{Name: "team", Quota: Quota{AppendRate: 1000}})
+		ctx, leave := context.WithCancel(t.Context())
+		results := make(chan error, 100)
+		for range cap(results) {
+			go func() { results <- a.AdmitAppend(ctx, 1000) }()
+		}
+		synctest.Wait()
+		if waiting := cap(results) - len(results); waiting != 4 {
+			t.Errorf("%d requests are waiting, want those of four seconds", waiting)
+		}
+		leave()
+		synctest.Wait()
+		if debt := a.AppendDelay(); debt != time.Second {
+			t.Errorf("after the waiting senders left, the debt is %v", debt)
+		}
+		hurried, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := a.AdmitAppend(hurried, 1); !errors.Is(err, ErrOverQuota) {
+			t.Errorf("a request whose deadline leaves no time after the wait: %v", err)
 		}
 	})
 }

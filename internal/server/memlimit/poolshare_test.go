@@ -155,11 +155,12 @@ func appendAdmission(tb testing.TB) func() {
 	var accounts access.Accounts
 	slots, memory := NewSlots(512, access.Requests), NewPool(256<<20)
 	rights := access.Rights{Name: "team", Quota: access.Quota{AppendRate: 1 << 40}}
+	ctx := tb.Context()
 	return func() {
 		a := accounts.OfToken(rights)
 		a.CountRequest()
-		admitted := a.AdmitAppend(0) == nil && slots.Admit(a) && memory.Grow(a, 0, 4096) && memory.Grow(a, 4096, 4300)
-		if !admitted || accounts.OfToken(rights).AdmitAppend(100) != nil {
+		admitted := a.CheckAppend(ctx) == nil && slots.Admit(a) && memory.Grow(a, 0, 4096) && memory.Grow(a, 4096, 4300)
+		if !admitted || accounts.OfToken(rights).AdmitAppend(ctx, 100) != nil {
 			tb.Fatal("refused")
 		}
 		a.CountAppended(100)
