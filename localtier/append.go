@@ -16,6 +16,9 @@ import (
 // append is 03 §1 for one shard: admit, number and queue, wait for the disk,
 // answer as asked.
 func (s *shardLog) append(ctx context.Context, q *request) (Result, error) {
+	if err := s.overdue.admit(ctx, q); err != nil {
+		return Result{}, err
+	}
 	var one [1][]segment.Row // on the stack: nearly every append is one frame
 	frames, size, err := s.admit(one[:0], q)
 	if err != nil {
@@ -62,6 +65,7 @@ func (s *shardLog) answer(ctx context.Context, last wal.Ticket, q *request, firs
 	if err := s.acknowledge(ctx, end, res.Last, q.Ack); err != nil {
 		return Result{}, err
 	}
+	s.overdue.finished(q.Ack, res.Last)
 	return res, nil
 }
 
@@ -199,6 +203,9 @@ func (s *shardLog) enqueueLocked(ctx context.Context, q *request, frames [][]seg
 			}
 			s.carried.queue(change)
 			s.aliases.note(p, false)
+		}
+		if i == len(frames)-1 && !q.pending() {
+			s.overdue.stored(q.Ack, ticket, b.Last())
 		}
 	}
 	return first, queued, nil

@@ -20,6 +20,9 @@ var (
 	// ErrDiskFull: a BackpressureError for want of disk. Nothing was written; appends go on by
 	// themselves once there is room again.
 	ErrDiskFull = errors.New("disk full")
+	// ErrOverdue is a BackpressureError for an append with MayRepeat, while earlier appends have waited
+	// longer than senders do. Nothing was written.
+	ErrOverdue = errors.New("acknowledgements are overdue")
 	// ErrPartial: a PartialError. The first rows of the append are durable, the rest is refused
 	// with one of the kinds above, which is then true of the rest.
 	ErrPartial = errors.New("the append was partly applied")
@@ -92,6 +95,7 @@ type BackpressureError struct {
 	Reason     string
 	RetryAfter time.Duration
 	Full       bool // the disk is what lacks; it matches ErrDiskFull, too
+	Overdue    bool // earlier appends are still unacknowledged; it matches ErrOverdue, too
 }
 
 func (e *BackpressureError) Error() string {
@@ -106,6 +110,9 @@ func (e *BackpressureError) Error() string {
 func (e *BackpressureError) Unwrap() []error {
 	if e.Full {
 		return []error{ErrBackpressure, ErrDiskFull}
+	}
+	if e.Overdue {
+		return []error{ErrBackpressure, ErrOverdue}
 	}
 	return []error{ErrBackpressure}
 }

@@ -86,6 +86,7 @@ type shardLog struct {
 	quarantine *quarantineJudge
 	aliases    *salvageAliases
 	stalls     *stalls
+	overdue    *overdueGate
 	uploads    *uploadPipeline
 	summaries  *slotSummaries
 	unfinished *uploadRecords

@@ -48,6 +48,7 @@ func (s *shardLog) assemble(o Options) {
 	s.quarantine = &quarantineJudge{Env: env, rollback: s.rollback, receipts: s.receipts, at: s.at}
 	s.aliases = &salvageAliases{carried: &s.carried, producers: s.producers, partitions: s.partitions}
 	s.stalls = &stalls{Env: env, shard: s, failing: s.progress.failing, segmentAge: s.cfg.WAL.SegmentAge}
+	s.overdue = &overdueGate{Env: env, shard: s}
 	s.uploads = &uploadPipeline{queue: &s.progress, budget: &shared.uploads, streams: s.index.streamsIn, build: s.build}
 	s.summaries = &slotSummaries{Env: env, shard: s}
 	s.unfinished = &uploadRecords{env}

@@ -60,6 +60,7 @@ func (l topicLog) Enqueue(ctx context.Context, stream, namespace string, b topic
 		defer rowBuffers.Put(buffer)
 	}
 	q := partRequest(partitions.CutBatch(stream, namespace, b, buffer), ack)
+	q.MayRepeat = b.Retries
 	for {
 		pending, err := l.w.enqueueBatch(ctx, q)
 		if err == nil {
@@ -79,6 +80,9 @@ func (w *Writer) enqueueBatch(ctx context.Context, q *request) (_ *pendingBatch,
 	}
 	// A handover need not wait for the acknowledgement: it publishes every queued frame.
 	defer func() { err = s.auto.endAppend(ctx, q.Ack, err) }()
+	if err := s.overdue.admit(ctx, q); err != nil {
+		return nil, err
+	}
 	if q.Ack == ackLeader { // so that a failover reports the rows that it may have left behind
 		if err := s.localMark.Mark(ctx); err != nil {
 			return nil, err
@@ -234,6 +238,9 @@ func (s *shardLog) enqueueNextBatch(ctx context.Context, q *request) (placement,
 		}
 		if err = cmp.Or(err, refused); err == nil {
 			err = s.acknowledge(ctx, end, last, ack)
+		}
+		if err == nil {
+			s.overdue.finished(ack, last)
 		}
 		return uncertain(err)
 	}

@@ -34,6 +34,9 @@ type AppendOptions struct {
 	IfLast string
 	// ReportRepeat sets Result.Repeated. Without it, a retry's result equals the original.
 	ReportRepeat bool
+	// MayRepeat means that the sender may time out and send the rows again. Without a Producer, the append
+	// then fails with ErrOverdue, and stores nothing, while the shard's acknowledgements are overdue.
+	MayRepeat bool
 	// ConfirmLater returns once the rows are on this disk. If Ack asks for more, the Result is Pending.
 	// It needs a Producer that began with sequence 1, and excludes IfLast.
 	ConfirmLater bool

@@ -77,7 +77,7 @@ func (w *sharedWrite) prepare(ctx context.Context, m *writeMember) bool {
 	if err != nil || len(m.rows) == 0 || !fitsOneFrame(frames, size) || size > 2*w.s.segmentBytes() {
 		return false
 	}
-	if m.IfLast != "" || !w.ordinaryStream(ctx, &m.request) || !w.ordinaryProducer(&m.request) {
+	if m.IfLast != "" || w.s.overdue.holds(&m.request) || !w.ordinaryStream(ctx, &m.request) || !w.ordinaryProducer(&m.request) {
 		return false
 	}
 	m.size = size
@@ -196,6 +196,9 @@ func (w *sharedWrite) acknowledge(ctx context.Context) (failure error) {
 		err := w.await(ctx, rest[from:])
 		if err == nil {
 			outcome = nil
+		}
+		if err == nil && !last.pending() {
+			w.s.overdue.finished(w.ack, last.last())
 		}
 		for i := from; i < len(rest); i++ {
 			rest[i].of.Err = err

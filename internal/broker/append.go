@@ -137,7 +137,7 @@ func (e *epoch) appendHere(ctx context.Context, a *Append) (localtier.Result, er
 func (a *Append) options() localtier.AppendOptions {
 	request := a.request()
 	o := localtier.AppendOptions{Ack: a.Ack, Producer: a.Producer, Keyed: a.Unique || request != "", ExactTimes: true, IfLast: a.IfLast, ReportRepeat: true}
-	o.ConfirmLater = a.ConfirmLater
+	o.ConfirmLater, o.MayRepeat = a.ConfirmLater, !a.repeatable()
 	if a.Key != "" {
 		o.Producer = ProducerOfKey(a.Stream, a.Key, a.Rows)
 	}

@@ -8,7 +8,7 @@ info:
     header `Strandline-Forward: false`. Readers serve only reads. Every error is a
     problem+json document with a stable code; docs/reference/http.md describes each route with an example.
 
-    A token over its append rate or its number of reads gets 429 `rate-limited` with `Retry-After`, in seconds.
+    An append over its token's rate waits for up to 4 s. Beyond that, or over its number of reads, a token gets 429 `rate-limited` with `Retry-After`, in seconds.
 
     Under a minimum acknowledgement, automatic writers add the response header `Strandline-Failover: true`.
     It means that a failed writer's shards move within seconds, with all acknowledged rows.
@@ -2351,6 +2351,7 @@ components:
         code:
           type: string
           enum:
+            - ack-overdue
             - backpressure
             - beyond-tip
             - busy
@@ -2440,7 +2441,7 @@ components:
             index: {type: integer, description: Counts from 0.}
             reason: {type: string}
         not_applied:
-          description: The request had no effect, because it never reached the shard's owner (lease-lost) or exceeded its token's limits (rate-limited).
+          description: The request had no effect, because it never reached the shard's owner (lease-lost), exceeded its token's limits (rate-limited), or was held back behind unacknowledged appends (ack-overdue).
           type: boolean
         durable:
           description: The leading rows of a rejected append that were stored anyway (disk-full or backpressure, without a producer or key). Resend only the rest.

@@ -48,7 +48,7 @@ type problem struct {
 	// Durable are the rows of a refused append that are there all the same (codes disk-full and
 	// backpressure, of an append without a producer and a key).
 	Durable *durable `json:"durable,omitempty"`
-	// NotApplied means that the request had no effect (codes lease-lost and rate-limited).
+	// NotApplied means that the request had no effect (codes lease-lost, rate-limited and ack-overdue).
 	NotApplied bool `json:"not_applied,omitempty"`
 	// Stream is the stream whose append failed, if a request to several streams fails.
 	Stream string `json:"stream,omitempty"`
@@ -122,6 +122,7 @@ var kinds = []struct {
 	{localtier.ErrNotOwner, http.StatusMisdirectedRequest, "not-owner"},
 	{errEpochOver, http.StatusServiceUnavailable, "epoch-over"},
 	{localtier.ErrDiskFull, http.StatusInsufficientStorage, "disk-full"},
+	{localtier.ErrOverdue, http.StatusServiceUnavailable, codeOverdue},
 	{localtier.ErrBackpressure, http.StatusServiceUnavailable, "backpressure"},
 	{wal.ErrBackpressure, http.StatusServiceUnavailable, "backpressure"},
 	{localtier.ErrFenced, http.StatusServiceUnavailable, "fenced"},
@@ -167,6 +168,8 @@ var kinds = []struct {
 	{syscall.EIO, http.StatusServiceUnavailable, "disk-error"},
 }
 
+const codeOverdue = "ack-overdue"
+
 // The faults that this package finds itself.
 var (
 	errTooManyRows = errors.New("too many rows")
@@ -201,7 +204,7 @@ func problemOf(err error) problem {
 			break
 		}
 	}
-	p.NotApplied = p.Code == broker.CodeOverQuota // released clients then retry any append
+	p.NotApplied = p.Code == broker.CodeOverQuota || p.Code == codeOverdue // released clients then retry any append
 	var notOwner *localtier.NotOwnerError
 	if errors.As(err, &notOwner) {
 		p.Owner = notOwner.Owner

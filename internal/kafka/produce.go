@@ -263,7 +263,7 @@ func (s *Server) enqueueBatch(ctx context.Context, session *topics.Session, req 
 	if p.span != nil {
 		return s.enqueueSpan(ctx, session, req, t, p)
 	}
-	batch := topics.Produce{Topic: t.name, TopicID: t.id, Partition: p.index, Batch: topic.Batch{AckAll: req.acks == -1, Blocked: req.blocked, More: req.more, Burst: req.burst}, Retries: req.acks != 0}
+	batch := topics.Produce{Topic: t.name, TopicID: t.id, Partition: p.index, Batch: topic.Batch{AckAll: req.acks == -1, Blocked: req.blocked, More: req.more, Burst: req.burst, Retries: req.acks != 0}}
 	batch.Arrived = req.arrived
 	err := checkFraming(p.data)
 	if p.framed = err == nil; p.framed && (req.acks < -1 || req.acks > 1) {

@@ -24,7 +24,7 @@ func TestForwardedWithoutToken(t *testing.T) {
 // TestForwardedFullDisk: logs that the owner has no room for are answered as those that this
 // writer has none for: OTLP's senders come again after 429, and know no 507.
 func TestForwardedFullDisk(t *testing.T) {
-	for code, slow := range map[string]bool{"disk-full": true, "backpressure": true, "busy": true, "fenced": false} {
+	for code, slow := range map[string]bool{"disk-full": true, "backpressure": true, "busy": true, "fenced": false, "ack-overdue": false} {
 		var later *LaterError
 		refusal := &broker.OwnerError{RetryAfter: 7 * time.Second}
 		refusal.Code = code

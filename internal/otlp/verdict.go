@@ -95,7 +95,7 @@ func verdictOf(err error) verdict {
 	var later *LaterError
 	slow := errors.Is(err, errBusy) || errors.Is(err, wal.ErrBackpressure)
 	if errors.As(err, &pressure) {
-		slow, v.after = true, max(v.after, pressure.RetryAfter)
+		slow, v.after = !pressure.Overdue, max(v.after, pressure.RetryAfter)
 	}
 	if errors.As(err, &later) {
 		slow, v.after = slow || later.Slow, max(v.after, later.After)

@@ -114,7 +114,7 @@ func TestSlowEndDelaysOnlyItsPartition(t *testing.T) {
 		w.create("orders", 2)
 		x.GetDelay.Store(int64(time.Hour))
 		produce := func(index int32) (int64, error) {
-			pending, err := w.Produce(t.Context(), Produce{Topic: "orders", Partition: index, Retries: true, Batch: topic.Batch{Records: []topic.Record{{}}}})
+			pending, err := w.Produce(t.Context(), Produce{Topic: "orders", Partition: index, Batch: topic.Batch{Retries: true, Records: []topic.Record{{}}}})
 			if err != nil {
 				return -1, err
 			}

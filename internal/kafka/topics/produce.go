@@ -25,8 +25,6 @@ type Produce struct {
 	WireBytes int
 	// Codec is the compression that it was sent with.
 	Codec records.Codec
-	// Retries means that the client sends a refused batch again, so a slow partition may refuse it.
-	Retries bool
 	// TransactionalID is set for a batch of a transaction, which needs a Producer.
 	TransactionalID string
 	// Connected is zero, or when the client's connection was accepted.

@@ -42,6 +42,8 @@ type Batch struct {
 	// AckAll waits for the bucket instead of the leader's disk. It makes no difference with
 	// mirroring, or on a writer whose default acknowledgement is shared.
 	AckAll bool
+	// Retries means that the client sends a refused batch again, so a slow partition may refuse it.
+	Retries bool
 	// Producer is nil unless the producer is idempotent.
 	Producer *Producer
 	// Transaction is zero, or the txn.Number that Enqueue sets in Records. It implies AckAll.
