@@ -133,3 +133,15 @@ func TestShortValuesCountForTheirMemory(t *testing.T) {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }
+
+func TestErasureChargesItsMatcher(t *testing.T) {
+	t.Parallel()
+	s, h := budgetedPeer(t)
+	body := `{"prefix": "", "dry_run": true, "contains": [` + strings.Repeat(`"ada@example.com",`, 20_000) + `"x1"]}`
+	s.Bodies.most = documentCost([]byte(body)) + 1<<20
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/erasures", strings.NewReader(body)))
+	if w.Code != http.StatusRequestEntityTooLarge {
+		t.Errorf("%d %.300s", w.Code, w.Body)
+	}
+}

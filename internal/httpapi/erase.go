@@ -14,7 +14,7 @@ import (
 // erase has no time limit, because it reads the whole selection.
 func (s *server) erase(w http.ResponseWriter, r *http.Request) {
 	writeWithin(w, unaryTime+writeTime)
-	body, err := readEraseRequest(w, r)
+	body, err := readEraseRequest(r)
 	if err != nil {
 		s.fail(w, r, err)
 		return

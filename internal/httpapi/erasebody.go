@@ -25,11 +25,11 @@ type eraseBody struct {
 	showRows bool
 }
 
-func readEraseRequest(w http.ResponseWriter, r *http.Request) (eraseBody, error) {
+func readEraseRequest(r *http.Request) (eraseBody, error) {
 	if err := mustBeJSON(r.Header); err != nil {
 		return eraseBody{}, err
 	}
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxEraseBodyBytes))
+	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		return eraseBody{}, fmt.Errorf("%w: read the body: %w", broker.ErrInvalid, err)
 	}
@@ -37,7 +37,19 @@ func readEraseRequest(w http.ResponseWriter, r *http.Request) (eraseBody, error)
 	if err != nil {
 		return eraseBody{}, fmt.Errorf("%w: %w", broker.ErrInvalid, err)
 	}
-	return request, nil
+	return request, chargeBuilt(r, request.searchBytes())
+}
+
+// searchBytes estimates the matcher's tables, and the counts in the search and the response.
+func (b *eraseBody) searchBytes() int64 {
+	const countBytes = 32
+	values := len(b.Contains) + len(b.Keys) + len(b.Positions)
+	for _, list := range b.Where {
+		values += len(list)
+	}
+	// Keys are copied, so they cost about as much as texts.
+	texts := rowformat.Criteria{Where: b.Where, Contains: slices.Concat(b.Contains, b.Keys)}
+	return texts.MemoryBytes() + int64(values)*countBytes
 }
 
 func parseEraseRequest(body []byte) (r eraseBody, _ error) {
