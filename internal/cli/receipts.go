@@ -235,11 +235,7 @@ func receiptFields(r *client.Receipt) (lines [][]string) {
 		add("Reason", reason.Code+": "+reason.Detail)
 	}
 	addTime("Checked at", r.CheckedAt)
-	if r.State == client.ReceiptPartial {
-		addTime("Rows removed at", roundUp(r.CompletedAt))
-	} else {
-		addTime("Completed at", roundUp(r.CompletedAt))
-	}
+	addTime("Completed at", roundUp(r.CompletedAt))
 	add("Buckets", strings.Join(r.Buckets, ", "))
 	for _, caveat := range r.Caveats {
 		add("Caveat", caveat)

@@ -33,9 +33,12 @@ func receiptOut(r *erasure.Receipt, now time.Time) sdk.Receipt {
 	out := sdk.Receipt{
 		ID: r.ID, Reference: r.Reference, Kind: string(r.Kind), RequestedBy: cmp.Or(r.RequestedBy, "anonymous"), RequestedAt: r.Requested.UTC(),
 		Rows: r.Rows, RowsEstimated: r.RowsEstimated, Superseded: r.Superseded, Unchecked: r.Unchecked, Streams: r.Streams,
-		Deadline: r.Deadline.UTC(), State: string(r.State), Overdue: r.Overdue(now), CheckedAt: r.Checked.UTC(), CompletedAt: r.Completed.UTC(),
+		Deadline: r.Deadline.UTC(), State: string(r.State), Overdue: r.Overdue(now), CheckedAt: r.Checked.UTC(),
 		Buckets: r.Buckets, Caveats: r.Caveats, NotCovered: notCovered(),
 		LimitedTo: r.Coverage.LimitedTo, ResolvedBy: r.Coverage.ResolvedBy,
+	}
+	if r.State == erasure.Complete {
+		out.CompletedAt = r.Completed.UTC()
 	}
 	if review := r.Coverage.Review; review.Rows > 0 {
 		out.Review = &sdk.ReceiptReview{By: cmp.Or(review.By, "anonymous"), At: review.At.UTC(), Rows: review.Rows}

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	sdk "github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -145,5 +146,16 @@ func TestAPurgeRecordsItsTokensLimit(t *testing.T) {
 	x.near.site.must(json.Unmarshal([]byte(x.want(200, "a", "GET /v1/receipts/"+limited.ID, "")), &after))
 	if after.ResolvedBy != wider.ID || slices.ContainsFunc(after.Reasons, isLimit) || len(x.receiptIDs("root", "&state=partial")) > 0 {
 		t.Errorf("after a purge without the limit: %+v", after)
+	}
+}
+
+func TestOnlyACompleteReceiptHasATimeOfCompletion(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	for _, state := range []erasure.State{erasure.Partial, erasure.Complete} {
+		out := receiptOut(&erasure.Receipt{State: state, Completed: now}, now)
+		if out.CompletedAt.IsZero() != (state == erasure.Partial) {
+			t.Errorf("receipt: %+v", out)
+		}
 	}
 }
