@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -180,16 +181,39 @@ func (s *shardLog) readTip(ctx context.Context, stream string, want segment.Toke
 	if local := (segment.Pos{Epoch: s.chain.Epoch, Seq: seq}); seq != 0 && tip.last.Less(local) {
 		tip.last, tip.unshared, tip.deleted, tip.since = local, id, false, cmp.Or(tip.since, local.Epoch)
 	}
+	at := want.Pos()
+	if want.Seq != 0 && want.Epoch == 0 {
+		at.Epoch = tip.last.Epoch
+	}
+	end := erasure.StreamEnd{Catalog: s.catalog, Classes: s.classes, Masks: s.limits.erasures, Stream: stream, Last: tip.last}
+	ends, err := tip.endsAt(ctx, at, end)
+	if err != nil {
+		return err
+	}
 	switch {
+	case !ends:
 	case want.Seq == 0:
-		tip.matches = tip.since == 0
-	case tip.deleted || want.Seq != tip.last.Seq:
+		tip.matches = true
 	case want.Epoch == 0:
-		tip.matches, err = true, s.checkBareSeq(ctx, s.catalog, stream, tip)
-	case want.Epoch == tip.last.Epoch:
+		tip.matches, err = true, s.checkBareSeq(ctx, s.catalog, stream, &streamTip{last: at, since: tip.since})
+	default:
 		tip.matches, err = s.inHistory(ctx, stream, want)
 	}
 	return err
+}
+
+// endsAt reports whether only erased rows follow a row, or with the zero position, whether the stream has no others.
+func (tip *streamTip) endsAt(ctx context.Context, at segment.Pos, end erasure.StreamEnd) (bool, error) {
+	isEmpty, wantsEmpty := tip.since == 0, at == segment.Pos{}
+	switch {
+	case wantsEmpty && isEmpty:
+		return true, nil
+	case !wantsEmpty && at == tip.last:
+		return !tip.deleted, nil
+	case isEmpty || tip.unshared != 0: // only published rows can be erased
+		return false, nil
+	}
+	return end.OnlyErasedAfter(ctx, at)
 }
 
 // lastLocal returns a stream's last durable row and its segment, or 0 if it is before from.

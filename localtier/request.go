@@ -29,7 +29,7 @@ type AppendOptions struct {
 	// the writer's time.
 	ExactTimes bool
 	// IfLast appends only if the stream's last row is at this position: a token, EPOCH.SEQ, a
-	// seq, or "none" for an empty stream. Otherwise the error is a *ConditionError. The rows
+	// seq, or "none" for an empty stream. Erased rows do not count. Otherwise the error is a *ConditionError. The rows
 	// must fit one frame. With a Producer, a retry returns the original result.
 	IfLast string
 	// ReportRepeat sets Result.Repeated. Without it, a retry's result equals the original.

@@ -310,7 +310,7 @@ func (s *Session) checkLast(ctx context.Context, stream, ifLast string) error {
 		return nil
 	}
 	if ifLast == "none" {
-		return mismatch
+		return s.checkOnlyErasedAfter(ctx, &p, segment.Pos{}, mismatch)
 	}
 	want, err := ParsePosition("if_last", ifLast, s.number)
 	if err != nil {
@@ -319,13 +319,34 @@ func (s *Session) checkLast(ctx context.Context, stream, ifLast string) error {
 	if err := s.checkBareSeq(ctx, stream, want.BareEnd()); err != nil {
 		return err
 	}
-	if p.Stream.Deleted || want.Pos != p.Stream.Last {
+	if p.Stream.Deleted {
 		return mismatch
+	}
+	if want.Pos != p.Stream.Last {
+		if err := s.checkOnlyErasedAfter(ctx, &p, want.Pos, mismatch); err != nil {
+			return err
+		}
 	}
 	if err = s.checkToken(ctx, stream, want); errors.Is(err, catalog.ErrForked) {
 		return mismatch
 	}
 	return err
+}
+
+// checkOnlyErasedAfter returns mismatch unless a condition holds because of erased rows.
+func (s *Session) checkOnlyErasedAfter(ctx context.Context, p *catalog.Plan, at segment.Pos, mismatch error) error {
+	if len(p.Refs) == 0 {
+		return mismatch
+	}
+	end := erasure.StreamEnd{Catalog: s.catalog, Classes: s.Parts().Classes, Masks: s.erasures, Stream: p.Stream.Name, Last: p.Stream.Last}
+	holds, err := end.OnlyErasedAfter(ctx, at)
+	if err != nil {
+		return err
+	}
+	if !holds {
+		return mismatch
+	}
+	return nil
 }
 
 // conditionError words a failed condition for a delete.

@@ -8,6 +8,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/server/health"
+	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
 // Usage sums what the caller's streams store. It reads only the catalog.
@@ -26,7 +27,11 @@ func (s *Session) Usage(ctx context.Context, q health.UsageQuery) (*health.Usage
 	if err != nil {
 		return nil, err
 	}
-	u, err := health.ReadUsage(ctx, s.catalog, q, r.Streams.Within(q.Prefix), topics)
+	sizes := s.streams
+	if sizes == nil {
+		sizes = streamops.New(s.catalog, nil, nil)
+	}
+	u, err := health.ReadUsage(ctx, sizes, q, r.Streams.Within(q.Prefix), topics)
 	if err != nil {
 		return nil, err
 	}

@@ -195,7 +195,7 @@ func (a *kafkaCommands) topicsDescribe() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "describe TOPIC", Short: "Show a topic's partitions, leaders, offsets and sizes",
 		Long: "START is a partition's first offset. END is the offset after the last record that consumers can see. " +
-			"RECORDS includes those that were aborted or removed by compaction. SIZE is what retention.bytes counts: uploaded records, as their producers sent them. " +
+			"RECORDS omits erased records, but includes those that were aborted or removed by compaction. SIZE is what retention.bytes counts: uploaded records, as their producers sent them. " +
 			"STORED is what they take in the bucket, after compression. " +
 			"In a compacted topic, no key occurs twice before the offset CLEANED.",
 		Args: cobra.ExactArgs(1),

@@ -106,7 +106,7 @@ export function streams(page) {
 }
 
 function rowsDetail(s) {
-  const why = s.details.estimated && !s.deleted && "A rough estimate after a trim, erasure, compaction or import. ";
+  const why = s.details.estimated && !s.deleted && "A rough estimate after a trim, compaction or import. ";
   return [why, `Last position ${position(s.unpublished ?? s.last)}`, s.unpublished && ", not uploaded yet"];
 }
 

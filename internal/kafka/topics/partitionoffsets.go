@@ -24,7 +24,7 @@ type PartitionStatus struct {
 	Leader     topic.Endpoint // its ID is NoLeader if there is none
 	Start, End int64
 	// Records is how many offsets in between were used, even by records that were compacted or aborted.
-	// It omits the gaps of undeletes, unless the topic is compacted.
+	// It omits erased records, and the gaps of undeletes unless the topic is compacted.
 	Records int64
 	// SentBytes is as in PartitionSize, and Bytes is before compression. Unpublished means that they may
 	// lack acknowledged records.
@@ -129,6 +129,11 @@ func (s *Session) addSizes(ctx context.Context, prefix string, partitions []Part
 				page[i].Bytes += run.bytes
 				page[i].SentBytes += run.sent
 				page[i].StoredBytes += run.stored
+				erased, err := s.broker.Erasures().Of(ctx, run.chain, page[i].Stream)
+				if err != nil {
+					return err
+				}
+				page[i].Records = max(page[i].Records-int64(erased.CountIn(run.first, run.last.Seq)), 0)
 			}
 		}
 	}

@@ -26,6 +26,8 @@ const (
 
 // storedRun is a partition's live rows in one object.
 type storedRun struct {
+	chain    segment.Chain
+	first    segment.Seq
 	last     segment.Pos
 	bytes    int64 // before compression
 	sent     int64 // what retention.bytes counts
@@ -35,7 +37,7 @@ type storedRun struct {
 
 // runOf measures a ref's rows from a seq on. Lost rows have no size.
 func runOf(r *catalog.Ref, first segment.Seq) storedRun {
-	run := storedRun{last: r.LastPos(), prorated: first > r.First}
+	run := storedRun{chain: r.Chain, first: first, last: r.LastPos(), prorated: first > r.First}
 	if r.Kind == catalog.RefLost {
 		return run
 	}

@@ -94,7 +94,10 @@ func (j streamJob) withRows(ctx context.Context, m *backup.Manifest, use func(*i
 		if err != nil {
 			return err
 		}
-		if len(saved) == 0 || saved[0].Name != j.Name || saved[0].Details.Rows == 0 {
+		if len(saved) == 0 || saved[0].Name != j.Name {
+			return ErrNotInSnapshot
+		}
+		if size := saved[0].Details; size.Rows == 0 && !size.Estimated {
 			return ErrNotInSnapshot
 		}
 		return use(x, saved[0])

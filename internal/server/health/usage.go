@@ -93,9 +93,14 @@ type UsageEntry struct {
 	LiveUsage
 }
 
+// StreamSizer pages as catalog.Sizer does.
+type StreamSizer interface {
+	StreamSizes(ctx context.Context, prefix, after string, limit int) ([]catalog.StreamSize, error)
+}
+
 // ReadUsage sums the streams with the visible prefixes, which are sorted, disjoint and within q.Prefix.
 // An entry's streams are adjacent in that order, so memory depends only on q.Limit.
-func ReadUsage(ctx context.Context, cat catalog.Sizer, q UsageQuery, visible []string, topics topic.Prefix) (*Usage, error) {
+func ReadUsage(ctx context.Context, cat StreamSizer, q UsageQuery, visible []string, topics topic.Prefix) (*Usage, error) {
 	u := &Usage{Prefix: q.Prefix, Entries: []UsageEntry{}, Price: GiBMonthPrice}
 	for _, prefix := range visible {
 		for after := ""; ; {

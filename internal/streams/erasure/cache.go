@@ -41,6 +41,8 @@ type view struct {
 	sentAt time.Time
 	stamp  Stamp
 	chains *sync.Map // segment.Chain to *chainMask; views with the same stamp share it
+
+	hasDropped bool // the mask lacks old entries
 }
 
 // age uses whichever clock has advanced more, because a suspended machine stops the monotonic one.
@@ -103,6 +105,19 @@ func (c *Cache) OfRef(ctx context.Context, ref *catalog.Ref) (Seqs, error) {
 	return c.Of(ctx, segment.Chain{Epoch: ref.Epoch, Shard: ref.Shard}, ref.Stream)
 }
 
+// CountOf returns how many of a stream's rows were erased in some epochs, including those that are deleted since.
+func (c *Cache) CountOf(ctx context.Context, epochs []catalog.Topology, stream string) (rows uint64, _ error) {
+	for i := range epochs {
+		top := &epochs[i]
+		erased, err := c.Of(ctx, segment.Chain{Epoch: top.Epoch, Shard: segment.ShardOf(stream, top.Shards)}, stream)
+		if err != nil {
+			return 0, err
+		}
+		rows += erased.Count()
+	}
+	return rows, nil
+}
+
 func (m *chainMask) load(ctx context.Context, state catalog.StateStore, chain segment.Chain) (*Mask, error) {
 	if m.loaded.Load() {
 		return m.mask, nil
@@ -157,9 +172,11 @@ func (c *Cache) refresh(ctx context.Context) (*view, error) {
 	case err != nil:
 		return nil, fmt.Errorf("check for erased rows: %w", err)
 	default:
-		if err := statetable.Decode(record, new(Head)); err != nil {
+		var head Head
+		if err := statetable.Decode(record, &head); err != nil {
 			return nil, err
 		}
+		v.hasDropped = !head.Dropped.IsZero()
 		v.stamp, v.chains = Stamp{record.Version, record.Updated.UnixNano()}, new(sync.Map)
 	}
 	if previous := c.view.Load(); previous.stamp == v.stamp {

@@ -100,6 +100,21 @@ func (s Seqs) Overlaps(first, last segment.Seq) bool {
 	return ok && next <= last
 }
 
+// CountIn returns how many seqs from first to last the set has.
+func (s Seqs) CountIn(first, last segment.Seq) (n uint64) {
+	for {
+		from, to, ok := s.Next(first)
+		if !ok || from > last {
+			return n
+		}
+		n += uint64(min(to, last)-max(from, first)) + 1
+		if to >= last {
+			return n
+		}
+		first = to + 1
+	}
+}
+
 // Last returns the highest seq, or 0.
 func (s Seqs) Last() segment.Seq { return s.last }
 

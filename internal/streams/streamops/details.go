@@ -50,7 +50,7 @@ func (s *Size) addPlan(p *catalog.Plan, from segment.Pos) {
 	}
 }
 
-// Details describes a stream from the catalog alone.
+// Details describes a stream from the catalog alone. Its Size omits erased rows.
 type Details struct {
 	Size
 	// Partial means that the stream has too many refs to count, and Size is a lower bound.
@@ -70,6 +70,7 @@ type Details struct {
 // Describer caches what the streams of one listing share. It is not safe for concurrent use.
 type Describer struct {
 	m      *Manager
+	sizer  sizer
 	rules  catalog.PrefixRules
 	idle   idleRules
 	epochs []catalog.Topology
@@ -78,7 +79,7 @@ type Describer struct {
 
 // NewDescriber starts a listing.
 func (m *Manager) NewDescriber() *Describer {
-	return &Describer{m: m, times: map[segment.Chain]*arrivals{}}
+	return &Describer{m: m, sizer: sizer{m: m}, times: map[segment.Chain]*arrivals{}}
 }
 
 // DescribePage is how many streams Describe should get at once.
@@ -157,7 +158,9 @@ func (d *Describer) addSizes(ctx context.Context, streams []catalog.Stream, out 
 	}
 	for n, i := range indexes {
 		out[i].Size, out[i].Partial = Size{}, plans[n].More
-		out[i].addPlan(&plans[n], segment.Pos{})
+		if err := d.sizer.addPlan(ctx, &out[i].Size, &plans[n]); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -184,14 +187,7 @@ func (d *Describer) lastWrite(ctx context.Context, s *catalog.Stream, refreshed 
 }
 
 // CountErased returns how many of a stream's rows were erased, or 0 if it cannot tell. Call it after Describe.
-func (d *Describer) CountErased(ctx context.Context, stream string) (rows uint64) {
-	for i := range d.epochs {
-		top := &d.epochs[i]
-		erased, err := d.m.erasures.Of(ctx, segment.Chain{Epoch: top.Epoch, Shard: segment.ShardOf(stream, top.Shards)}, stream)
-		if err != nil {
-			return 0
-		}
-		rows += erased.Count()
-	}
+func (d *Describer) CountErased(ctx context.Context, stream string) uint64 {
+	rows, _ := d.m.erasures.CountOf(ctx, d.epochs, stream)
 	return rows
 }
