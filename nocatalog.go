@@ -78,7 +78,7 @@ func (db *DB) openNode(ctx context.Context, o *Options, cfg node.Config, mode no
 }
 
 func (db *DB) openIndex(ctx context.Context, o *Options, cfg node.Config) (*node.Node, error) {
-	opts := bucketindex.Options{Logger: o.Logger, Progress: logProgress(o.Logger)}
+	opts := bucketindex.Options{IncludeUnsearched: o.IncludeUnsearched, Logger: o.Logger, Progress: logProgress(o.Logger)}
 	if o.Prefix != "" {
 		opts.Filter.Prefixes = []string{o.Prefix}
 	}

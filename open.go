@@ -54,6 +54,9 @@ type Options struct {
 	Backup string
 	// At selects the newest snapshot in Backup that had finished by then. The default is the newest.
 	At time.Time
+	// IncludeUnsearched opens that snapshot although it has rows that were already deleted when a later
+	// erasure ran. Rows that a later snapshot records as erased are always omitted.
+	IncludeUnsearched bool
 	// Prefix, with NoCatalog or Backup, limits the DB to the streams that start with it. Open then skips
 	// the objects of other streams, and tolerates damage to them.
 	Prefix string

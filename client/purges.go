@@ -22,7 +22,9 @@ type PurgeRecord struct {
 	Created time.Time `json:"created"`
 	// Erased has the stream's erased rows.
 	Erased []ErasedRows `json:"erased,omitempty"`
-	// ErasuresCompleteSince, if set, means that Erased may lack rows that were erased until then.
+	// Unsearched has the rows that erasures could not search. It is nil from release 0.7.0, which did not record them.
+	Unsearched []UnsearchedRows `json:"unsearched,omitzero"`
+	// ErasuresCompleteSince, if set, means that Erased and Unsearched may lack erasures until then.
 	ErasuresCompleteSince time.Time `json:"erasures_complete_since,omitzero"`
 	// LastErasure is when the deployment's newest erasure was requested, of whatever stream.
 	LastErasure time.Time `json:"last_erasure,omitzero"`
@@ -40,6 +42,13 @@ type ErasedRows struct {
 	Seqs string `json:"seqs"`
 	// Restored means that an undelete had copied rows into the stream.
 	Restored bool `json:"restored,omitempty"`
+}
+
+// UnsearchedRows is a stream's rows of one epoch that were already deleted when an erasure searched it.
+type UnsearchedRows struct {
+	At time.Time `json:"at"`
+	// Before follows the rows. With seq 1, there were none.
+	Before Position `json:"before"`
 }
 
 // Purges returns one record for each name, in order. Release 0.6.0 and older lack the route, and recorded no purges.

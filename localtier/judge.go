@@ -164,7 +164,7 @@ func (j *quarantineJudge) storeVerdict(ctx context.Context, q Quarantine, left [
 	if len(v.Left) == 0 || v.Hold != nil {
 		err = stranded.Resolve(ctx, j.Catalog, j.Chain, q.Writer)
 	} else {
-		err = j.reportUnmarked(ctx, q, left)
+		err = errors.Join(j.reportUnmarked(ctx, q, left), describeQuarantined(ctx, j.FS, j.Address, q, v).Store(ctx, j.Catalog))
 	}
 	if err != nil {
 		return nil, err

@@ -88,12 +88,25 @@ func (s *shardLog) logSetAside(to string, provisional bool, why error) {
 // rejudgeEvery is how often a writer retries a verdict that an outage or a full disk prevented.
 const rejudgeEvery = 30 * time.Second
 
-// rejudgeLoop ensures that unacknowledged rows do not wait for a restart, and reviews held rows.
+// rejudgeLoop ensures that unacknowledged rows do not wait for a restart, reviews held rows, and
+// keeps the records of quarantines current.
 func rejudgeLoop(ctx context.Context, o Options) {
 	o.Shards = nil // so that judgeOthers skips none
 	reviewHeld(ctx, o)
-	reviewed := time.Now()
-	wakeup.Poll{Every: rejudgeEvery}.Repeat(ctx, func() {
+	reviewed, rejudged := time.Now(), time.Now()
+	records := quarantineRecords{o: o}
+	updateRecords := func() {
+		if err := records.update(ctx); err != nil && ctx.Err() == nil {
+			o.Logger.Debug("cannot record the quarantined directories; retrying", "error", err)
+		}
+	}
+	updateRecords()
+	wakeup.Poll{Every: asideEvery}.Repeat(ctx, func() {
+		updateRecords()
+		if time.Since(rejudged) < rejudgeEvery {
+			return
+		}
+		rejudged = time.Now()
 		if o.witness.MinAck() != "" && awaitsVerdict(o) {
 			reconcileEnded(ctx, o)
 		}

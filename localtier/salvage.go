@@ -67,6 +67,8 @@ type SalvageOptions struct {
 	Confirm func(ctx context.Context) error
 	// IncludeDeleted appends the rows that would be skipped, and those that earlier runs skipped.
 	IncludeDeleted bool
+	// IncludeUnsearched appends the rows that an erasure could not search, also those that earlier runs refused.
+	IncludeUnsearched bool
 	// DryRun changes nothing, and calls neither Send nor Flush. So it finds only resent rows that are published.
 	DryRun bool
 	FS     wal.FS // nil: the operating system's
@@ -95,6 +97,9 @@ type SalvageResult struct {
 	// Masked counts, like Skipped, the rows that strandline erase had removed from the log before their
 	// slot was lost. IncludeDeleted does not append them.
 	Masked map[string]uint64
+	// Unsearched counts, like Skipped, the rows that were already on this disk when an erasure searched
+	// their stream. While there are any, the salvage is unfinished and returns ErrUnsearched.
+	Unsearched map[string]uint64
 	// Unchecked lists the streams whose search for resent rows met a missing or corrupt object.
 	// Their rows are appended, and may be stored twice.
 	Unchecked []string
@@ -130,6 +135,9 @@ func SalvageWith(ctx context.Context, q Quarantine, o SalvageOptions) (SalvageRe
 	}
 	result, err := salvage(ctx, q, o)
 	if err != nil || o.DryRun {
+		return result, err
+	}
+	if err := stranded.ForgetQuarantined(ctx, o.Catalog, q.Dir); err != nil {
 		return result, err
 	}
 	return result, stranded.Resolve(ctx, o.Catalog, q.Chain, q.Writer)
@@ -172,6 +180,12 @@ func salvage(ctx context.Context, q Quarantine, o SalvageOptions) (_ SalvageResu
 	if job.masked, err = readSkipped(o.FS, filepath.Join(q.Dir, maskedFile)); err != nil {
 		return SalvageResult{}, err
 	}
+	if job.unsearched, err = readSkipped(o.FS, filepath.Join(q.Dir, unsearchedFile)); err != nil {
+		return SalvageResult{}, err
+	}
+	if job.progress.Done { // sendRefused leaves its list
+		clear(job.unsearched)
+	}
 	if len(v.Left) > 0 {
 		if job.filter, err = newSalvageFilter(ctx, o.Catalog, o.Classes, q.Chain, v.Left); err != nil {
 			return SalvageResult{}, err
@@ -194,7 +208,14 @@ func salvage(ctx context.Context, q Quarantine, o SalvageOptions) (_ SalvageResu
 	}
 	job.result.Erased = v.Erased.covered(job.skipped)
 	job.result.Uncertain = slices.DeleteFunc(job.result.Uncertain, func(stream string) bool { return slices.Contains(job.result.Erased, stream) })
-	return job.result, err
+	if err != nil {
+		return job.result, err
+	}
+	if len(job.unsearched) > 0 {
+		job.result.Unsearched = job.unsearched.counts()
+		return job.result, ErrUnsearched
+	}
+	return job.result, nil
 }
 
 // salvageJob is one run.
@@ -216,6 +237,7 @@ type salvageJob struct {
 
 	topics      salvageTopics
 	uncommitted skippedRows
+	unsearched  skippedRows
 
 	// For compacted topics.
 	targets      map[string]*compactedTarget // by stream
@@ -270,7 +292,12 @@ func (j *salvageJob) run(ctx context.Context) error {
 	if err := j.eachFrame(ctx, j.sendNew); err != nil {
 		return errors.Join(err, j.record(ctx))
 	}
-	j.progress.Done = true
+	if j.IncludeUnsearched && len(j.unsearched) > 0 {
+		if err := j.sendRefused(ctx); err != nil {
+			return err
+		}
+	}
+	j.progress.Done = len(j.unsearched) == 0
 	return j.record(ctx)
 }
 
@@ -343,12 +370,12 @@ func (j *salvageJob) segment(ctx context.Context, l leftOver, visit func(context
 // sendNew sends a frame's live rows, unless an earlier run dealt with it.
 func (j *salvageJob) sendNew(ctx context.Context, f *leftFrame) error {
 	if j.frames++; j.frames <= j.progress.Frames {
-		if j.skipped[f.Stream].Last < f.Last() {
+		if max(j.skipped[f.Stream].Last, j.unsearched[f.Stream].Last) < f.Last() {
 			j.filter.noteSent(f.Stream)
 		}
 		return nil
 	}
-	deleted, err := j.sendLive(ctx, f)
+	deleted, err := j.sendLive(ctx, f, f.asLive(), 0)
 	if err != nil {
 		return err
 	}
@@ -360,8 +387,8 @@ func (j *salvageJob) sendNew(ctx context.Context, f *leftFrame) error {
 	return nil
 }
 
-// sendLive sends the rows of a frame that are neither deleted nor resent.
-func (j *salvageJob) sendLive(ctx context.Context, f *leftFrame) (deleted int, err error) {
+// sendLive sends the rows of a frame that are neither deleted nor resent, after its first skip rows.
+func (j *salvageJob) sendLive(ctx context.Context, f *leftFrame, as Producer, skip int) (deleted int, err error) {
 	if j.erased.has(&f.Batch) {
 		return len(f.Rows), nil
 	}
@@ -372,10 +399,11 @@ func (j *salvageJob) sendLive(ctx context.Context, f *leftFrame) (deleted int, e
 			return deleted, err
 		}
 	}
+	deleted = max(deleted, skip)
 	if resent, err := j.skipIfResent(ctx, f); err != nil || resent {
-		return 0, err
+		return skip, err
 	}
-	o := salvageAppend{Producer: f.asLive()}
+	o := salvageAppend{Producer: as}
 	if guarded {
 		if err := j.filter.warn(ctx, f.Stream, &stream, &j.result); err != nil {
 			return 0, err
@@ -486,6 +514,11 @@ func (j *salvageJob) record(ctx context.Context) error {
 	}
 	if len(j.masked) > 0 {
 		if err := j.masked.store(j.FS, filepath.Join(j.dir, maskedFile)); err != nil {
+			return err
+		}
+	}
+	if len(j.unsearched) > 0 {
+		if err := j.storeUnsearched(); err != nil {
 			return err
 		}
 	}

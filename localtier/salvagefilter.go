@@ -18,7 +18,8 @@ import (
 
 // salvageFilter finds the quarantined rows that were deleted after they were written.
 type salvageFilter struct {
-	cat catalog.Catalog
+	cat   catalog.Catalog
+	chain segment.Chain
 	// fork is where the log continued without the directory's rows. They were all acknowledged
 	// before the row that now has this position.
 	fork segment.Pos
@@ -30,13 +31,19 @@ type salvageFilter struct {
 
 	recovered recoveredRows
 	mask      *erasure.Mask // of the chain, if it was rebuilt
+	searches  *erasure.Searches
 }
 
 func newSalvageFilter(ctx context.Context, cat catalog.Catalog, classes objstore.Classes, chain segment.Chain, left []leftOver) (*salvageFilter, error) {
 	firstLeft := left[0].Base
 	f := &salvageFilter{cat: cat, fork: segment.Pos{Epoch: chain.Epoch, Seq: firstLeft}, sent: map[string]bool{}, kept: map[string]bool{}}
 	f.passed = map[string]bool{}
-	f.earliest = f.fork
+	f.chain, f.earliest = chain, f.fork
+	searches, err := erasure.LoadSearches(ctx, cat)
+	if err != nil {
+		return nil, err
+	}
+	f.searches = searches
 	row, err := cat.Chain(ctx, chain)
 	if errors.Is(err, catalog.ErrNotFound) {
 		return f, nil

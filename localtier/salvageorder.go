@@ -26,7 +26,7 @@ type compactedTarget struct {
 	changed bool              // it has other rows, or may have had some
 }
 
-// sendInOrder is sendOnce, except that it skips what a compacted partition must not get, and uncommitted and erased rows.
+// sendInOrder is sendOnce, except that it skips what a compacted partition must not get, and uncommitted, erased and unsearched rows.
 func (j *salvageJob) sendInOrder(ctx context.Context, f *leftFrame, rows []segment.Row, o salvageAppend) error {
 	skippedEarlier := o.Producer == f.asDeleted()
 	live := j.filter.withoutErased(f, rows)
@@ -44,6 +44,13 @@ func (j *salvageJob) sendInOrder(ctx context.Context, f *leftFrame, rows []segme
 		} else {
 			j.uncommitted.add(f.Stream, f.First, len(rows))
 		}
+		return nil
+	}
+	refused, err := j.refuseUnsearched(f, rows, o.Producer)
+	if err != nil {
+		return err
+	}
+	if refused {
 		return nil
 	}
 	t, err := j.compactedTarget(ctx, f.Stream)
@@ -122,7 +129,7 @@ type ownAppend struct {
 
 func (j *salvageJob) collectOwn(_ context.Context, f *leftFrame) error {
 	if j.topics.prefix.Get().Has(f.Stream) {
-		for _, p := range []Producer{f.asLive(), f.asDeleted(), f.alias()} {
+		for _, p := range []Producer{f.asLive(), f.asDeleted(), f.asUnsearched(), f.alias()} {
 			j.own[ownAppend{f.Stream, p}] = f.Last()
 		}
 	}

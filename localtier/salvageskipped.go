@@ -16,6 +16,7 @@ const (
 	outdatedFile    = "outdated.json"    // see SalvageResult.Outdated
 	uncommittedFile = "uncommitted.json" // see SalvageResult.Uncommitted
 	maskedFile      = "masked.json"      // see SalvageResult.Masked
+	unsearchedFile  = "unsearched.json"  // see SalvageResult.Unsearched
 )
 
 // skippedRows is the content of such a file, by stream.

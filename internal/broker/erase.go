@@ -213,6 +213,11 @@ func (e *erasing) unseenRows(ctx context.Context) (unseen []streamops.Unchecked,
 			unseen = append(unseen, streamops.Unchecked{First: f.LastSafePos().Next(), Rows: 1, Reason: reason})
 		}
 	}
+	quarantined, err := e.quarantinedRows(ctx, selects, failovers)
+	if err != nil {
+		return nil, err
+	}
+	unseen = append(unseen, quarantined...)
 	err = e.checkPrefixLosses(ctx, segment.Pos{}, segment.Pos{}, selects)
 	if errors.Is(err, coldload.ErrLost) {
 		return append(unseen, streamops.Unchecked{Rows: 1, Reason: err.Error()}), nil

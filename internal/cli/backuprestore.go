@@ -29,7 +29,7 @@ func (a *recoverCommands) backupRestoreCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore URL",
 		Short: "Create a deployment from a snapshot, in an empty bucket and catalog",
-		Long: "Restores the rows, topics, groups, users, ACLs, settings and events. The result has a new deployment ID, and its new Kafka records follow a gap in offsets. " +
+		Long: "Restores the rows, topics, groups, users, ACLs, settings and events. The erasures of all later snapshots apply too. The result has a new deployment ID, and its new Kafka records follow a gap in offsets. " +
 			"To bring one topic or stream back into a running deployment, use strandline backup undelete.\n\n" +
 			"If the command is interrupted, run it again. Exit code 3 means that the deployment was restored without the listed rows or objects.",
 		Args: cobra.ExactArgs(1),
@@ -47,6 +47,7 @@ func (a *recoverCommands) backupRestoreCommand() *cobra.Command {
 	flags.StringArrayVar(&f.request.Filter.Prefixes, "only", nil, "copy only what the streams with this prefix need, such as topics/orders/; reads of other streams may fail; repeatable")
 	flags.BoolVar(&f.request.KeepID, "keep-id", false, "keep the deployment ID and replace its surviving --catalog, so that deletes after the snapshot stay in effect; stop all its processes first")
 	flags.BoolVar(&f.request.SkipDamaged, "skip-damaged", false, "omit objects that are missing or corrupt in the backup; rows may be lost, and deleted rows may return")
+	flags.BoolVar(&f.request.IncludeUnsearched, "include-unsearched", false, "also restore rows that were already deleted when a later erasure ran; repeat that erasure afterwards")
 	flags.BoolVar(&f.yes, "yes", false, "do not ask before --keep-id replaces the catalog")
 	return cmd
 }
@@ -125,6 +126,7 @@ func (o restoreOutput) Text() string {
 		o.Snapshot.ID, subject, o.Snapshot.Began.Format(snapshotTimeLayout), finishedText(o.Snapshot.Finished))
 	b.WriteString(completenessText(o.Snapshot))
 	writeLabelled(&b, "Not restored intact", o.Skipped, func(d *rebuild.Damaged) string { return d.Key + ": " + d.Reason })
+	o.writeErasures(&b)
 	if len(o.Only) > 0 {
 		fmt.Fprintf(&b, "Only the streams that start with %s were restored. Reads of others may fail.\n", printable.Text(strings.Join(o.Only, " or ")))
 	} else {
@@ -154,6 +156,17 @@ func (o restoreOutput) Text() string {
 		b.WriteString(missingRowsAdvice)
 	}
 	return b.String()
+}
+
+func (o restoreOutput) writeErasures(b *strings.Builder) {
+	writeLabelled(b, "Not searched by an erasure", o.Unsearched, func(stream *string) string { return *stream })
+	if len(o.Unsearched) > 0 {
+		b.WriteString("These streams had rows that were already deleted when a later erasure ran, so those are omitted. " +
+			"To get them, use --include-unsearched, or strandline backup undelete --include-purged, and then repeat that erasure.\n")
+	}
+	if o.ErasureDoubt != "" {
+		fmt.Fprintf(b, "Erased rows may have returned, because %s. Repeat the erasures that followed this snapshot.\n", o.ErasureDoubt)
+	}
 }
 
 // writersAdvice protects the old directories, which can have the only copy of rows from after the snapshot.

@@ -50,7 +50,7 @@ func (a *recoverCommands) backupUndeleteCommand() *cobra.Command {
 	fs.StringVar(&f.stream, "stream", "", "stream to restore")
 	fs.StringVar(&f.prefix, "prefix", "", "restore all streams whose name starts with this")
 	fs.StringVar(&f.as, "as", "", "name of the copy, or with --prefix the new prefix (default: the original)")
-	fs.BoolVar(&f.includePurged, "include-purged", false, "also restore rows that the deployment has purged, or may have")
+	fs.BoolVar(&f.includePurged, "include-purged", false, "also restore rows that the deployment has purged, or may have, and rows that an erasure could not search")
 	fs.StringVar(&f.bootstrap, "bootstrap-server", "", "with --topic, the deployment's Kafka address as HOST:PORT")
 	fs.StringVar(&f.properties, "command-config", "", "with --topic, a Kafka client properties file with TLS or SASL settings; --bootstrap-server overrides its bootstrap.servers")
 	f.snapshot.register(fs)

@@ -44,6 +44,9 @@ func (a *recoverCommands) quarantineDismiss() *cobra.Command {
 			if a.json {
 				return a.printJSON(dismissed)
 			}
+			if len(dismissed) == 0 {
+				fmt.Fprintf(a.out, "Erasures no longer report the quarantined rows of %s.\n", printable.Text(args[0]))
+			}
 			for _, f := range dismissed {
 				fmt.Fprintf(a.out, "Dismissed the failover of shard %d from %s; its last safe position is %s.\n", f.Shard, printable.Text(f.Name()), f.LastSafePos())
 			}
@@ -60,7 +63,17 @@ func dismiss(ctx context.Context, cat catalog.Catalog, writer string) ([]strande
 		return nil, err
 	}
 	failovers = slices.DeleteFunc(failovers, func(f stranded.Failover) bool { return f.Address != writer && f.Writer.String() != writer })
-	if len(failovers) == 0 {
+	quarantines, err := stranded.ListQuarantined(ctx, cat)
+	if err != nil {
+		return nil, err
+	}
+	quarantines = slices.DeleteFunc(quarantines, func(q stranded.Quarantined) bool { return q.Address != writer && q.Writer.String() != writer })
+	for _, q := range quarantines {
+		if err := stranded.ForgetQuarantined(ctx, cat, q.Dir); err != nil {
+			return nil, err
+		}
+	}
+	if len(failovers)+len(quarantines) == 0 {
 		return nil, fmt.Errorf("%w: no failover from writer %q is reported; see strandline status", catalog.ErrNotFound, writer)
 	}
 	return failovers, journal.Batch(ctx, func(ctx context.Context) error {

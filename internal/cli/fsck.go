@@ -59,7 +59,7 @@ func (a *diagnoseCommands) fsckCommand() *cobra.Command {
 	}
 	b.register(cmd.Flags())
 	f := cmd.Flags()
-	b.source.register(f)
+	b.source.registerWithoutRows(f)
 	f.BoolVar(&cfg.Deep, "deep", false, "download and verify all live data and all published segments")
 	f.BoolVar(&cfg.Settled, "settled", false, "also fail on any pending task, upload or unreferenced object; use after auditor --once")
 	f.BoolVar(&allowGarbage, "allow-garbage", false, "exit 0 for the verdicts garbage and unsettled, which put no row at risk")

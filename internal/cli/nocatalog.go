@@ -26,9 +26,18 @@ type readSource struct {
 	at        string
 	// only has the streams that the command will read.
 	only backup.Filter
+	// includeUnsearched is as in bucketindex.Options. A command that prints no rows sets it.
+	includeUnsearched bool
 }
 
 func (s *readSource) register(f *pflag.FlagSet) {
+	s.registerWithoutRows(f)
+	f.BoolVar(&s.includeUnsearched, "include-unsearched", false, "with --backup, also read rows that were already deleted when a later erasure ran")
+}
+
+// registerWithoutRows is register for a command that prints no rows.
+func (s *readSource) registerWithoutRows(f *pflag.FlagSet) {
+	s.includeUnsearched = true
 	f.BoolVar(&s.noCatalog, "no-catalog", false, "read only the bucket, as of the moment at which the command starts")
 	f.StringVar(&s.backup, "backup", "", "read the backup at this URL instead of the deployment")
 	f.StringVar(&s.at, "at", "", "with --backup, use the newest snapshot that had finished by this time, such as 2026-05-01T12:00:00Z or 2h (default: the newest)")

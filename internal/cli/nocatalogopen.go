@@ -34,7 +34,9 @@ func (a *app) openIndex(ctx context.Context, b *backendFlags) (*tier, error) {
 	brokenPipe := make(chan os.Signal, 1)
 	signal.Notify(brokenPipe, syscall.SIGPIPE)
 	where := bucketindex.Location{Config: b.bucketsOnly(), Backup: b.source.backup, Choice: choice}
-	x, err := bucketindex.Open(ctx, where, bucketindex.Options{Filter: b.source.only, Progress: indexProgress(a.err), Logger: log})
+	x, err := bucketindex.Open(ctx, where, bucketindex.Options{
+		Filter: b.source.only, IncludeUnsearched: b.source.includeUnsearched, Progress: indexProgress(a.err), Logger: log,
+	})
 	if err != nil {
 		signal.Stop(brokenPipe)
 		return nil, err

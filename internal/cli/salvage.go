@@ -33,6 +33,8 @@ type salvageFlags struct {
 	all     bool
 	dryRun  bool
 	deleted bool
+	// unsearched is localtier.SalvageOptions.IncludeUnsearched.
+	unsearched bool
 }
 
 func (a *recoverCommands) salvageCommand() *cobra.Command {
@@ -44,6 +46,7 @@ func (a *recoverCommands) salvageCommand() *cobra.Command {
 			"error is safe. It can duplicate rows that a client has resent without their original producer or key. docs/reference/unpublished-rows.md lists all cases.\n\n" +
 			"Salvage skips and lists rows of a stream that was deleted, or trimmed past them, after they were written, and " +
 			"appends that a retry with the same producer or key has already stored. It also skips the rows of a compacted partition that has newer records, and those of Kafka transactions whose commit is not proven.\n\n" +
+			"It refuses the rows of a stream that an erasure has searched without them, appends the others, and exits with 1.\n\n" +
 			"DIRECTORY is a path or a name from quarantine ls. It is kept until you run quarantine rm.",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -77,6 +80,7 @@ func (a *recoverCommands) salvageCommand() *cobra.Command {
 	fs.BoolVar(&f.all, "all", false, "salvage every quarantined directory under --dir")
 	f.caller.register(fs)
 	fs.BoolVar(&f.deleted, "include-deleted", false, "also append the rows of streams that were deleted or trimmed since")
+	fs.BoolVar(&f.unsearched, "include-unsearched", false, "also append the rows that an erasure could not search; repeat that erasure afterwards")
 	fs.BoolVar(&f.dryRun, "dry-run", false, "print what would be appended without appending it")
 	return cmd
 }
@@ -115,6 +119,7 @@ type salvaged struct {
 	Uncommitted map[string]uint64 `json:"uncommitted,omitempty"`
 	Masked      map[string]uint64 `json:"masked,omitempty"`
 	Erased      []string          `json:"erased,omitempty"`
+	Unsearched  map[string]uint64 `json:"unsearched,omitempty"`
 }
 
 // A directory is judged in milliseconds, on a busy machine in a second or two.
@@ -127,7 +132,7 @@ const (
 func (s *salvager) once(ctx context.Context, q localtier.Quarantine, f *salvageFlags) (sent localtier.SalvageResult, err error) {
 	o := localtier.SalvageOptions{
 		Catalog: s.tier.Catalog, Classes: s.tier.Classes, Shards: s.shards, Send: s.send, Flush: s.flush, Confirm: s.confirm,
-		DryRun: f.dryRun, IncludeDeleted: f.deleted,
+		DryRun: f.dryRun, IncludeDeleted: f.deleted, IncludeUnsearched: f.unsearched,
 	}
 	s.flushed, s.senders = map[string]bool{}, map[segment.Shard]*salvageSender{}
 	for tries := 0; ; tries++ {
@@ -165,7 +170,10 @@ func (a *recoverCommands) salvage(ctx context.Context, t *tier, f *salvageFlags,
 			result, err := s.once(ctx, list[i], f)
 			one.Skipped, one.Recreated, one.Undeleted, one.Uncommitted = result.Skipped, result.Recreated, result.Undeleted, result.Uncommitted
 			one.Resent, one.Unchecked, one.Uncertain, one.Outdated = result.Resent, result.Unchecked, result.Uncertain, result.Outdated
-			one.Erased, one.Masked = result.Erased, result.Masked
+			one.Erased, one.Masked, one.Unsearched = result.Erased, result.Masked, result.Unsearched
+			if errors.Is(err, localtier.ErrUnsearched) {
+				err = fmt.Errorf("%w; pass --include-unsearched and then repeat that erasure (see strandline receipts ls), or delete them with strandline quarantine rm", err)
+			}
 			if f.dryRun {
 				one.WouldSend = &result.Rows
 			} else {
@@ -209,6 +217,7 @@ func (a *recoverCommands) printSalvaged(out []salvaged, dryRun bool) error {
 		switch {
 		case dryRun:
 			said = fmt.Sprintf("%s would be appended again (%s)", countOf(*s.WouldSend, "row"), quarantineState(s.State))
+		case len(s.Unsearched) > 0:
 		case s.Err != "":
 			said += ", then it failed"
 		case s.State == "gone":
@@ -255,6 +264,9 @@ func (s *salvaged) notes() string {
 	}
 	for _, stream := range slices.Sorted(maps.Keys(s.Masked)) {
 		fmt.Fprintf(&b, "  skipped: %s of stream %q, which strandline erase has removed from the log; they stay on this disk\n", countOf(s.Masked[stream], "row"), stream)
+	}
+	for _, stream := range slices.Sorted(maps.Keys(s.Unsearched)) {
+		fmt.Fprintf(&b, "  refused: %s of stream %q, which an erasure could not search; they stay on this disk\n", countOf(s.Unsearched[stream], "row"), stream)
 	}
 	for _, stream := range slices.Sorted(maps.Keys(s.Uncommitted)) {
 		fmt.Fprintf(&b, "  skipped: %s of stream %q, whose transactions were aborted, were undone or cannot be shown to have committed; they stay on this disk\n", countOf(s.Uncommitted[stream], "row"), stream)

@@ -68,7 +68,7 @@ func (a *rowCommands) streamsCommand() *cobra.Command {
 		},
 	}
 	b.register(cmd.Flags())
-	b.source.register(cmd.Flags())
+	b.source.registerWithoutRows(cmd.Flags())
 	cmd.Flags().BoolVar(&published, "published", false, publishedHelp)
 	from.register(cmd.Flags(), "", askServer)
 	cmd.Flags().StringVar(&prefix, "prefix", "", "list only streams whose name starts with this prefix")

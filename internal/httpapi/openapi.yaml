@@ -2241,7 +2241,17 @@ components:
               shard: {type: integer}
               seqs: {type: string, description: In an internal encoding.}
               restored: {type: boolean, description: An undelete had copied rows into the stream.}
-        erasures_complete_since: {type: string, format: date-time, description: The list may lack rows that were erased until this time.}
+        unsearched:
+          type: array
+          description: The rows that were already deleted when an erasure searched the stream, as those of an epoch before a seq. Each such erasure has at least one entry.
+          items:
+            type: object
+            required: [at, before]
+            additionalProperties: false
+            properties:
+              at: {type: string, format: date-time}
+              before: {$ref: "#/components/schemas/Position"}
+        erasures_complete_since: {type: string, format: date-time, description: Both lists may lack erasures until this time.}
         last_erasure: {type: string, format: date-time, description: When the deployment's newest erasure was requested.}
         last_copy_erasure: {type: string, format: date-time, description: When rows were last erased from another stream that an undelete had copied rows into.}
         deployment: {type: string, description: The ID of the deployment whose positions these are.}

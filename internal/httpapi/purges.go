@@ -19,11 +19,17 @@ type purgeRecordOut struct {
 	CompleteSince time.Time `json:"complete_since,omitzero"`
 	Created       time.Time `json:"created,omitzero"`
 
-	Erased                []erasedRowsOut `json:"erased,omitempty"`
-	ErasuresCompleteSince time.Time       `json:"erasures_complete_since,omitzero"`
-	LastErasure           time.Time       `json:"last_erasure,omitzero"`
-	LastCopyErasure       time.Time       `json:"last_copy_erasure,omitzero"`
-	Deployment            segment.UUID    `json:"deployment"`
+	Erased                []erasedRowsOut     `json:"erased,omitempty"`
+	ErasuresCompleteSince time.Time           `json:"erasures_complete_since,omitzero"`
+	LastErasure           time.Time           `json:"last_erasure,omitzero"`
+	LastCopyErasure       time.Time           `json:"last_copy_erasure,omitzero"`
+	Deployment            segment.UUID        `json:"deployment"`
+	Unsearched            []unsearchedRowsOut `json:"unsearched"`
+}
+
+type unsearchedRowsOut struct {
+	At     time.Time `json:"at"`
+	Before Position  `json:"before"`
 }
 
 type erasedRowsOut struct {
@@ -47,7 +53,10 @@ func (s *server) findPurges(w http.ResponseWriter, r *http.Request) ([]purgeReco
 	}
 	out := make([]purgeRecordOut, len(records))
 	for i, p := range records {
-		out[i] = purgeRecordOut{p.Stream, Position(p.Before), p.CompleteSince, p.Created, nil, p.ErasuresCompleteSince, p.LastErasure, p.LastCopyErasure, p.Deployment}
+		out[i] = purgeRecordOut{p.Stream, Position(p.Before), p.CompleteSince, p.Created, nil, p.ErasuresCompleteSince, p.LastErasure, p.LastCopyErasure, p.Deployment, []unsearchedRowsOut{}}
+		for _, u := range p.Unsearched {
+			out[i].Unsearched = append(out[i].Unsearched, unsearchedRowsOut{u.At, Position(u.Before)})
+		}
 		for _, e := range p.Erased {
 			out[i].Erased = append(out[i].Erased, erasedRowsOut{e.Chain.Epoch, e.Chain.Shard, e.Seqs, e.Restored})
 		}

@@ -99,6 +99,9 @@ const (
 // SessionHeld is updated whenever a replaced writer's disk may begin to hold rows for a week.
 const SessionHeld = Session + "-held"
 
+// SessionQuarantined starts the keys of the quarantined directories that await salvage.
+const SessionQuarantined = Session + "-quarantined/"
+
 // SessionDiscarded starts the keys of the terms whose mirrored rows accept-loss has deleted.
 const SessionDiscarded = Session + "-discarded/"
 

@@ -23,7 +23,8 @@ func fullCensus() *Census {
 	}}
 	for k, n := range map[Kind]int{
 		"state erasure/receipts/": 40_000, "state erasure/repeats/": 40_000, "state erasure/coverage/": 40_000, "state erasure/uncertain/": 40_000, "state erasure/rows/": 2066,
-		"audit": 571_000, "state volumes/": 256, trimmedSlots: 38, "term": 40, "topology": 2, "chain": 18, "mirror_gate": 18,
+		"state erasure/searches/": 200_000,
+		"audit":                   571_000, "state volumes/": 256, trimmedSlots: 38, "term": 40, "topology": 2, "chain": 18, "mirror_gate": 18,
 		"marker sweep": 18, "state arrivals/": 18, "state clean/": 18, "state expiry/": 18, voidRanges: 64, voidAborts: 18,
 	} {
 		c.Rows[k] = make([]Row, n)

@@ -33,6 +33,7 @@ var history = map[Kind]bound{
 	"state erasure/coverage/":  atMost(4 * erasure.KeptReceipts),
 	"state erasure/uncertain/": atMost(4 * erasure.KeptReceipts),
 	"state erasure/rows/":      erasedPages{},
+	"state erasure/searches/":  atMost(erasure.MaxSearchKeys),
 	trimmedSlots:               mergedSlots{},
 	"term":                     per{1, acquisition},
 	"topology":                 per{1, epoch},

@@ -122,6 +122,9 @@ func (k *checker) noteFailovers() {
 	if failovers, err := stranded.List(context.Background(), k.sim.cat); err == nil && len(failovers) > 0 {
 		k.erasures.failoverAt = time.Now()
 	}
+	if quarantines, err := stranded.ListQuarantined(context.Background(), k.sim.cat); err == nil && len(quarantines) > 0 {
+		k.erasures.failoverAt = time.Now()
+	}
 }
 
 // supersededBy returns the values that would become current if only r were erased.

@@ -31,7 +31,8 @@ func (p *process) salvageOptions(w *localtier.Writer, send sendFunc) localtier.S
 	}
 	return localtier.SalvageOptions{
 		Catalog: p.catalog, Classes: p.classes, FS: p.machine.disk, Shards: o(w),
-		Flush: func(ctx context.Context, _ segment.Shard) error { return w.Flush(ctx) },
+		IncludeUnsearched: true, // the ledger expects every acknowledged row
+		Flush:             func(ctx context.Context, _ segment.Shard) error { return w.Flush(ctx) },
 		Send: func(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (localtier.Result, error) {
 			sending(true)
 			defer sending(false)

@@ -44,6 +44,8 @@ type RestoreRequest struct {
 	KeepID bool
 	// SkipDamaged omits the objects whose copies are missing or corrupt, instead of failing.
 	SkipDamaged bool
+	// IncludeUnsearched keeps the rows that were already deleted when a later erasure ran.
+	IncludeUnsearched bool
 	// Started, if set, is called once the target has been accepted.
 	Started func(snapshot Moment, resumed bool)
 }
@@ -77,9 +79,9 @@ type Restored struct {
 	*rebuild.Report
 }
 
-// Lossy reports whether rows or records of the snapshot may be missing.
+// Lossy reports whether rows or records of the snapshot may be missing, or erased rows may have returned.
 func (r *Restored) Lossy() bool {
-	return len(r.Skipped) > 0 || !r.Exact()
+	return len(r.Skipped)+len(r.Unsearched) > 0 || r.ErasureDoubt != "" || !r.Exact()
 }
 
 // restore is one run of Restore.

@@ -65,6 +65,13 @@ func (r *restore) copySnapshot(ctx context.Context) error {
 	if err := r.markLostTrims(ctx); err != nil {
 		return err
 	}
+	unsearched := rebuild.DeleteUnsearched
+	if r.IncludeUnsearched {
+		unsearched = rebuild.IncludeUnsearched
+	}
+	if err := r.from.CarryErasures(ctx, m, r.target.Classes, unsearched, r.Concurrency); err != nil {
+		return fmt.Errorf("%w; run the same command again to continue", err)
+	}
 	return r.markCopied(ctx)
 }
 
@@ -132,7 +139,7 @@ func (r *restore) findPending(ctx context.Context, places placement) (pending []
 			}
 			o := places[store][info.Key]
 			copied := o != nil && o.Size == info.Size
-			own := copied || slices.Contains([]string{rebuild.RestoreKey, rebuild.LostTrimsKey, unusedMirrorKey(), segment.StampKey()}, info.Key)
+			own := copied || slices.Contains([]string{rebuild.RestoreKey, rebuild.LostTrimsKey, rebuild.ErasuresKey, unusedMirrorKey(), segment.StampKey()}, info.Key)
 			if !started || !own {
 				return nil, fmt.Errorf("%w: %s holds other objects, such as %q; choose an empty prefix for --store, or a new --dir", ErrTargetInUse, store.Name(), info.Key)
 			}

@@ -35,6 +35,8 @@ type restoreRecord struct {
 	Choice     string            `json:"choice"`
 	Filter     Filter            `json:"filter"`
 	Skipped    []rebuild.Damaged `json:"skipped,omitempty"`
+
+	IncludeUnsearched bool `json:"include_unsearched,omitempty"`
 }
 
 func (r *restoreRecord) bucketURLs() (urls []string) {
@@ -86,7 +88,7 @@ func (r *restore) newRecord(m *Manifest) restoreRecord {
 	}
 	return restoreRecord{
 		Version: restoreRecordVersion, Snapshot: m.Moment(), Deployment: deployment,
-		Buckets: r.bucketNames(), Choice: r.Choice.text(), Filter: r.Filter,
+		Buckets: r.bucketNames(), Choice: r.Choice.text(), Filter: r.Filter, IncludeUnsearched: r.IncludeUnsearched,
 	}
 }
 
@@ -118,6 +120,8 @@ func (r *restore) changedFlags(ctx context.Context) (string, error) {
 	switch {
 	case keptID != r.KeepID:
 		return fmt.Sprintf("--keep-id=%t", keptID), nil
+	case was.IncludeUnsearched != r.IncludeUnsearched:
+		return fmt.Sprintf("--include-unsearched=%t", was.IncludeUnsearched), nil
 	case !slices.Equal(was.Buckets, r.bucketNames()):
 		return fmt.Sprintf("the same --store (%q)", was.Buckets), nil
 	case !slices.Equal(was.Filter.Prefixes, r.Filter.Prefixes), !slices.Equal(was.Filter.Streams, r.Filter.Streams):
@@ -150,7 +154,7 @@ func (r *restore) writeRecord(ctx context.Context) error {
 
 // deleteRecord does not fail the restore because that would lose the rebuild's report.
 func (r *restore) deleteRecord(ctx context.Context) error {
-	err := deleteKeys(ctx, r.home, []string{rebuild.LostTrimsKey, rebuild.CurrentCatalogKey})
+	err := deleteKeys(ctx, r.home, []string{rebuild.LostTrimsKey, rebuild.CurrentCatalogKey, rebuild.ErasuresKey})
 	if err == nil {
 		err = deleteKeys(ctx, r.home, []string{rebuild.RestoreKey})
 	}

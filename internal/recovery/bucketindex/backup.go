@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"sync/atomic"
 
+	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
 	"github.com/strandline/strandline/internal/recovery/snapshot"
+	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -21,8 +24,26 @@ func OfBackup(ctx context.Context, d *backup.Destination, m *backup.Manifest, o 
 		o.Filter = f
 		return backupBuild{from: d, manifest: m, contents: contents, forReading: true}.run(ctx, o)
 	})
+	if err != nil {
+		return nil, err
+	}
 	contents.indexed.Store(true)
-	return x, err
+	if err := x.checkSearched(); err != nil {
+		return nil, errors.Join(err, x.Close())
+	}
+	return x, nil
+}
+
+func (x *Index) checkSearched() error {
+	const next = "choose a later snapshot, or pass --include-unsearched (Options.IncludeUnsearched in Go)"
+	if doubt := x.Report.ErasureDoubt; doubt != "" {
+		return fmt.Errorf("%w: snapshot %s may have erased rows, because %s; %s", ErrUnsearched, x.Snapshot, doubt, next)
+	}
+	if streams := x.Report.Unsearched; len(streams) > 0 {
+		return fmt.Errorf("%w: snapshot %s has rows of %s, such as %q, that were already deleted when a later erasure ran, so it could not search them; %s",
+			ErrUnsearched, x.Snapshot, printable.Count(len(streams), "stream"), streams[0], next)
+	}
+	return nil
 }
 
 // AsRestored indexes a snapshot as a restore would leave it: open transactions are undone, and with
@@ -47,12 +68,32 @@ func (b backupBuild) run(ctx context.Context, o Options) (*Index, error) {
 	}
 	x := newIndex(&b.manifest.Snapshot, view.View, &o)
 	x.Snapshot = b.manifest.ID
-	x.Report, err = b.rebuild(ctx, view, x.rebuildOptions(&o))
-	if err != nil {
+	if err := b.fill(ctx, x, view, &o); err != nil {
 		return nil, errors.Join(b.from.ExplainFailure(ctx, x.Snapshot, err), x.Close())
 	}
 	x.CompleteAsOf = cmp.Or(b.manifest.CompleteAsOf, x.AsOf)
 	return x, nil
+}
+
+// fill creates the catalog, in which the erasures of the later snapshots apply too.
+func (b backupBuild) fill(ctx context.Context, x *Index, view *backup.View, o *Options) (err error) {
+	unsearched := rebuild.ReportUnsearched
+	if o.IncludeUnsearched {
+		unsearched = rebuild.IncludeUnsearched
+	}
+	if !o.NoRows {
+		if err := b.from.CarryErasures(ctx, b.manifest, view.Classes, unsearched, o.Concurrency); err != nil {
+			return err
+		}
+	}
+	if x.Report, err = b.rebuild(ctx, view, x.rebuildOptions(o)); err != nil {
+		return err
+	}
+	if !x.Report.HasLaterErasures() {
+		return nil
+	}
+	_, err = streamops.New(x.Catalog, x.Reads, nil).EraseAgain(ctx)
+	return err
 }
 
 func (b backupBuild) rebuild(ctx context.Context, view *backup.View, o rebuild.Options) (*rebuild.Report, error) {

@@ -20,6 +20,8 @@ import (
 var (
 	// ErrIncomplete means that rows or deletes are missing, or that nothing shows that none are.
 	ErrIncomplete = errors.New("a complete read cannot be guaranteed")
+	// ErrUnsearched means that a snapshot may have rows that a later erasure would have erased.
+	ErrUnsearched = errors.New("refused because of an erasure")
 	// ErrOutdated means that an object was deleted after it was indexed. Such an error is also
 	// objstore.ErrUnavailable, but only a new index can help.
 	ErrOutdated = errors.New("the object was deleted after it was indexed")
@@ -36,6 +38,10 @@ const StepRestart = "Starting again, because an auditor deleted a listed object"
 type Options struct {
 	// Filter selects the streams that will be read. Others may read as lost.
 	Filter backup.Filter
+	// IncludeUnsearched lets a snapshot be read although a later erasure could not search some of its selected rows.
+	IncludeUnsearched bool
+	// NoRows promises that no row of a snapshot will be read, so that later erasures need not be applied.
+	NoRows bool
 	// Progress is as in rebuild.Options.
 	Progress func(step string, done, total int)
 	Logger   *slog.Logger

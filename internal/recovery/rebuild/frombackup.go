@@ -37,10 +37,17 @@ func (r *run) findRestoreMarks(ctx context.Context) error {
 			return err
 		}
 	}
-	if !r.fromBackup || r.links.lostTrims {
+	if !r.fromBackup {
 		return nil
 	}
-	return r.addOmitted(ctx, r.buckets[0], []string{LostTrimsKey})
+	var unseen []string
+	if !r.links.lostTrims {
+		unseen = append(unseen, LostTrimsKey)
+	}
+	if !r.hasLaterErasures {
+		unseen = append(unseen, ErasuresKey)
+	}
+	return r.addOmitted(ctx, r.buckets[0], unseen)
 }
 
 // recordCurrentCatalog does nothing outside a restore.
@@ -129,5 +136,6 @@ func RefuseLiveCatalog(ctx context.Context, o Options) error {
 func (r *Report) KeepLossesOf(wanted func(stream string) bool) {
 	unwanted := func(m Missing) bool { return m.Stream != "" && !wanted(m.Stream) }
 	r.Missing, r.Accepted = slices.DeleteFunc(r.Missing, unwanted), slices.DeleteFunc(r.Accepted, unwanted)
+	r.Unsearched = slices.DeleteFunc(r.Unsearched, func(stream string) bool { return !wanted(stream) })
 	r.Verified = r.lossesKnown && !r.Incomplete()
 }

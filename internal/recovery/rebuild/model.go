@@ -39,6 +39,8 @@ type contents struct {
 	forgotAborts bool // the record of some abort is gone
 	links        journalLinks
 
+	hasLaterErasures bool // the bucket has ErasuresKey
+
 	mirrorKeys []string // the key objects in the buckets
 
 	cuts      map[cut]remainder // decoded so far

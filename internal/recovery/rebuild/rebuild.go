@@ -128,7 +128,7 @@ func (r *run) reconstruct(ctx context.Context) error {
 	for r.attempt = 1; ; r.attempt++ {
 		r.contents = newContents()
 		var err error
-		for _, step := range []func(context.Context) error{r.list, r.readRecords, r.checkGaps, r.readFooters, r.findEpochs, r.closeChains, r.deleteForgotten, r.coverStreams} {
+		for _, step := range []func(context.Context) error{r.list, r.readRecords, r.checkGaps, r.readFooters, r.findEpochs, r.closeChains, r.deleteForgotten, r.applyLaterErasures, r.coverStreams} {
 			if err = step(ctx); err != nil {
 				break
 			}

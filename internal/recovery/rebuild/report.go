@@ -45,10 +45,16 @@ type Report struct {
 	InDoubt []InDoubt `json:"in_doubt,omitempty"`
 	// OffsetGaps lists where Kafka offsets skip because rows may be missing. Notes describes them too.
 	OffsetGaps []topic.ListedGap `json:"offset_gaps,omitempty"`
+	// Unsearched lists the streams of a snapshot with rows that were already deleted when a later erasure ran.
+	Unsearched []string `json:"unsearched,omitempty"`
+	// ErasureDoubt is why rows that were erased after a snapshot may be readable.
+	ErasureDoubt string `json:"erasure_doubt,omitempty"`
 
 	lossesKnown bool          // no row is missing apart from those in Missing
 	marked      *markedLosses // see findMarkedLosses
 	evidence    evidence
+
+	hasLaterErasures bool
 }
 
 // Missing is a range of a shard in which rows could not be recovered.

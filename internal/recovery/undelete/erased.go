@@ -34,10 +34,8 @@ func (j *job) applyErasures(ctx context.Context, x *index, deployment *client.Cl
 	if err != nil {
 		return j.withoutErasures(ctx, err)
 	}
+	x.asked = names
 	if len(records) > 0 && records[0].Deployment != x.manifest.Deployment { // its positions name other rows
-		if !records[0].LastErasure.IsZero() {
-			j.warn("the snapshot is of another deployment, so this deployment's erasures do not apply to it; repeat them on the copy (see strandline receipts ls)")
-		}
 		return nil
 	}
 	var erased uint64
@@ -53,10 +51,6 @@ func (j *job) applyErasures(ctx context.Context, x *index, deployment *client.Cl
 			return err
 		}
 		j.step("The deployment has erased %s since the snapshot. The copy omits those.", printable.Count(int(erased), "row"))
-	}
-	if len(records) > 0 && records[0].LastErasure.After(x.manifest.Began.Add(-clockSlack)) {
-		j.warn("an erasure may be newer than the snapshot, and could not search rows that were deleted at the time; " +
-			"if these rows were, repeat that erasure on the copy (see strandline receipts ls)")
 	}
 	return nil
 }

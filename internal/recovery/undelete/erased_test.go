@@ -2,8 +2,6 @@ package undelete
 
 import (
 	"encoding/json"
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -11,7 +9,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/kafka/importer"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/segment"
 )
@@ -30,19 +27,10 @@ func TestErasedRowsDoNotReturn(t *testing.T) {
 	must(s.http.Erase(s.ctx, client.EraseRequest{AllStreams: true, Contains: []string{"ann"}}))
 	s.deletePrefix("log/")
 
-	var warnings []string
 	o := s.options("log/a", "copy")
 	o.IncludePurged = true
-	o.Report = func(e importer.Event) {
-		if e.Kind == importer.Warning {
-			warnings = append(warnings, e.Message)
-		}
-	}
 	must(Stream(s.ctx, s.http, o))
 	s.wantRows("copy", row("bob"), row("eve"))
-	if !slices.ContainsFunc(warnings, func(w string) bool { return strings.Contains(w, "erasure") }) {
-		t.Errorf("warnings: %q", warnings)
-	}
 	if got := must(Prefix(s.ctx, s.http, s.options("log/", ""))); got.Rows != 2 {
 		t.Errorf("%+v", got)
 	}
@@ -101,6 +89,10 @@ func TestErasuresDoNotApplyToAnotherDeployment(t *testing.T) {
 	other := startSite(t)
 	other.append("log", segment.Row{Time: 1, Payload: []byte("eve")})
 	must(other.http.Erase(s.ctx, client.EraseRequest{Stream: "log", Contains: []string{"eve"}}))
-	must(Stream(s.ctx, other.http, s.options("log", "copy")))
+	o := s.options("log", "copy")
+	_, err := Stream(s.ctx, other.http, o)
+	s.wantError(err, ErrErased, "another deployment")
+	o.IncludePurged = true
+	must(Stream(s.ctx, other.http, o))
 	other.wantRows("copy", rows...)
 }

@@ -33,11 +33,13 @@ type index struct {
 	selection
 	report *rebuild.Report
 	prefix topic.Prefix
+	// asked has the selected streams, if the deployment has reported their erasures.
+	asked []string
 }
 
 // withIndex deletes the catalog when use returns.
 func (j *job) withIndex(ctx context.Context, s selection, use func(*index) error) (err error) {
-	built, err := bucketindex.AsRestored(ctx, j.Backup, s.manifest, s.leaveGap, bucketindex.Options{Filter: s.filter, Logger: j.Logger})
+	built, err := bucketindex.AsRestored(ctx, j.Backup, s.manifest, s.leaveGap, bucketindex.Options{Filter: s.filter, NoRows: s.deployment == nil, Logger: j.Logger})
 	if errors.Is(err, backup.ErrPruned) {
 		return err
 	}

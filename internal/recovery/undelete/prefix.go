@@ -57,6 +57,7 @@ func (j prefixJob) run(ctx context.Context) (*Result, error) {
 	}
 	result := j.result(m.Entry())
 	err = j.withStreams(ctx, m, func(x *index, saved []savedStream) error {
+		defer j.watchErasures(ctx, x, result)()
 		result.Doubts = x.doubts()
 		p := &prefixCopy{prefixJob: j, from: from, live: live}
 		return p.run(ctx, x, saved, result)

@@ -59,7 +59,7 @@ func (p *prefixCopy) run(ctx context.Context, x *index, saved []savedStream, res
 
 // plan decides which streams may be copied.
 func (p *prefixCopy) plan(ctx context.Context, x *index, saved []savedStream) error {
-	purged, err := p.findPurged(ctx, p.target, x.manifest, saved)
+	purged, err := p.findPurged(ctx, p.target, x, saved)
 	if err != nil {
 		return err
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/catalog/streambatch"
 	"github.com/strandline/strandline/internal/httpapi"
-	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/internal/recovery/journal"
+	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -20,8 +20,8 @@ const clockSlack = time.Minute
 
 const askAdvice = "check that --server names a running writer of this release, and the token's scopes"
 
-// findPurged returns a refusal for each stream whose saved rows the deployment has purged, or may have.
-func (j *job) findPurged(ctx context.Context, target *client.Client, m *backup.Manifest, saved []savedStream) (map[string]error, error) {
+// findPurged returns a refusal for each stream whose saved rows the deployment has purged, or may have, or that an erasure could not search.
+func (j *job) findPurged(ctx context.Context, target *client.Client, x *index, saved []savedStream) (map[string]error, error) {
 	refusals := map[string]error{}
 	if j.IncludePurged {
 		return refusals, nil
@@ -34,10 +34,19 @@ func (j *job) findPurged(ctx context.Context, target *client.Client, m *backup.M
 	if err != nil {
 		return nil, cannotCheck(err, askAdvice)
 	}
+	m := x.manifest
 	since := m.Began.Add(-clockSlack)
+	known, err := erasure.LoadSearches(ctx, x.Catalog)
+	if err != nil {
+		return nil, err
+	}
 	var forgotten []string
 	for i, r := range records {
 		erasedCopies, err := saved[i].hasErasedCopies(&r, m)
+		if err != nil {
+			return nil, err
+		}
+		unsearched, err := x.whyUnsearched(ctx, &r, known)
 		if err != nil {
 			return nil, err
 		}
@@ -51,11 +60,13 @@ func (j *job) findPurged(ctx context.Context, target *client.Client, m *backup.M
 		case r.CompleteSince.After(since):
 			refusals[r.Stream] = mayBePurged(r.Stream, "the deployment has purged more streams since the snapshot than it remembers")
 		case r.ErasuresCompleteSince.After(since):
-			refusals[r.Stream] = mayBeErased(r.Stream, "the deployment has erased more rows since the snapshot than it remembers")
+			refusals[r.Stream] = mayBeErased(r.Stream, "the deployment no longer remembers which rows an erasure after the snapshot searched, or release 0.7.0 ran it")
 		case erasedCopies:
 			refusals[r.Stream] = mayBeErased(r.Stream, "rows were erased after an undelete had given them new positions")
 		case r.LastCopyErasure.After(since):
 			refusals[r.Stream] = mayBeErased(r.Stream, "rows were erased from a copy that an undelete had made, perhaps of this stream")
+		case unsearched != "":
+			refusals[r.Stream] = mayBeErased(r.Stream, unsearched)
 		case r.Created.IsZero() || r.Created.After(m.Finished):
 			forgotten = append(forgotten, r.Stream)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/internal/recovery/journal"
+	"github.com/strandline/strandline/internal/recovery/rebuild"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/segment"
 )
@@ -58,7 +59,7 @@ func TestFinishedPurgesAreFoundWithoutTheirNames(t *testing.T) {
 		for _, name := range []string{"deleted", "known", "recorded", "vanished"} {
 			saved = append(saved, savedStream{StreamInfo: client.StreamInfo{Stream: client.Stream{Name: name, Last: client.Position{Epoch: 1, Seq: 1}}}})
 		}
-		got := must(newJob(Options{}).findPurged(s.ctx, s.http, m, saved))
+		got := must(newJob(Options{}).findPurged(s.ctx, s.http, &index{Node: s.node, selection: selection{manifest: m}, report: &rebuild.Report{}}, saved))
 		if !slices.Equal(slices.Sorted(maps.Keys(got)), want) {
 			t.Errorf("refused %v, want %q", got, want)
 		}

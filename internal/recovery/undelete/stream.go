@@ -38,7 +38,8 @@ func (j streamJob) run(ctx context.Context) (*Result, error) {
 	}
 	result := j.result(m.Entry())
 	err = j.withRows(ctx, m, func(x *index, saved savedStream) error {
-		purged, err := j.findPurged(ctx, j.target, m, []savedStream{saved})
+		defer j.watchErasures(ctx, x, result)()
+		purged, err := j.findPurged(ctx, j.target, x, []savedStream{saved})
 		if err := cmp.Or(err, purged[j.Name]); err != nil {
 			return err
 		}

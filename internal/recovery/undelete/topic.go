@@ -143,7 +143,7 @@ func (j topicJob) checkNotPurged(ctx context.Context, x *index) error {
 	if err != nil {
 		return err
 	}
-	purged, err := j.findPurged(ctx, j.api, x.manifest, partitions)
+	purged, err := j.findPurged(ctx, j.api, x, partitions)
 	if err != nil {
 		return err
 	}
@@ -159,6 +159,7 @@ func (j topicJob) copy(ctx context.Context, x *index, from origin, result *Resul
 	if err := x.checkComplete(); err != nil {
 		return err
 	}
+	defer j.watchErasures(ctx, x, result)()
 	if err := j.checkNotPurged(ctx, x); err != nil {
 		return err
 	}

@@ -30,7 +30,8 @@ type Options struct {
 	Choice backup.Choice
 	// Name is the topic, stream or prefix in the snapshot, and As in the target. The default of As is Name.
 	Name, As string
-	// IncludePurged also copies rows that the deployment has purged. Erased rows are still omitted, if it can be asked.
+	// IncludePurged also copies rows that the deployment has purged, or that an erasure could not search.
+	// Erased rows are still omitted, if it can be asked.
 	IncludePurged bool
 	// Report gets steps, warnings and progress, one at a time. A stream's progress counts rows as offsets.
 	Report func(importer.Event)

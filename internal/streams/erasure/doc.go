@@ -6,6 +6,7 @@
 //
 //	erasure/head                    the serial of the last commit; absent if nothing was ever erased
 //	erasure/rows/CHAIN/SERIAL.PART  a page of entries, named after the commit that started it
+//	erasure/searches/               which rows each erasure could search; see SearchRecord
 //
 // A reader's view is at most Lease old, and an erasure waits for Wait before it is acknowledged.
 // An unreadable head or page fails reads with catalog.ErrCorrupt.

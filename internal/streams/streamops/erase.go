@@ -137,6 +137,7 @@ type Found struct {
 	selection *eraseSelection
 	entries   []erasure.Entry
 	uncertain []erasure.Entry
+	finished  finishedSearch // set by CommitErasure
 }
 
 // Find searches the published rows once, including those of open and aborted Kafka transactions. It

@@ -37,6 +37,9 @@ func (m *Manager) CommitErasure(ctx context.Context, f *Found, c *ErasureCommit)
 	if err != nil {
 		return fmt.Errorf("nothing was erased: %w", err)
 	}
+	if f.finished, err = m.describeSearch(ctx, f.selection.query); err != nil {
+		return fmt.Errorf("nothing was erased: %w", err)
+	}
 	err = m.commitErasures(ctx, func(ctx context.Context) error { return m.tryCommit(ctx, f, work, c) })
 	if errors.Is(err, erasure.ErrFull) {
 		return m.nameOldestPending(ctx, err)
@@ -70,7 +73,11 @@ func (m *Manager) tryCommit(ctx context.Context, f *Found, work erasure.Work, c 
 	if err != nil {
 		return err
 	}
-	changes = slices.Concat(pages.Changes, changes)
+	searches, err := erasure.PrepareSearches(ctx, m.cat, f.finished.at, f.finished.records)
+	if err != nil {
+		return err
+	}
+	changes = slices.Concat(pages.Changes, changes, searches)
 	if len(changes) == 0 {
 		c.Receipt = receipt
 		return nil

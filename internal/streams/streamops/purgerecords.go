@@ -2,9 +2,9 @@ package streamops
 
 import (
 	"context"
-	"slices"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/segment"
@@ -21,7 +21,9 @@ type PurgeRecord struct {
 	Created time.Time
 	// Erased has the stream's erased rows.
 	Erased []erasure.Entry
-	// ErasuresCompleteSince, if set, means that Erased may lack rows that were erased until then.
+	// Unsearched has the rows that erasures could not search. Each erasure of the stream has at least one entry.
+	Unsearched []UnsearchedRows
+	// ErasuresCompleteSince, if set, means that Erased and Unsearched may lack erasures until then.
 	ErasuresCompleteSince time.Time
 	// LastErasure is when the deployment's newest erasure was requested.
 	LastErasure time.Time
@@ -29,6 +31,12 @@ type PurgeRecord struct {
 	LastCopyErasure time.Time
 	// Deployment is the one whose positions the record has.
 	Deployment segment.UUID
+}
+
+// UnsearchedRows is a stream's rows of one epoch before a seq, which were already deleted at the time of an erasure.
+type UnsearchedRows struct {
+	At     time.Time
+	Before segment.Pos
 }
 
 // Purges returns one record for each name, in order.
@@ -59,7 +67,7 @@ func (m *Manager) Purges(ctx context.Context, names []string) ([]PurgeRecord, er
 	if err := m.addErased(ctx, records); err != nil {
 		return nil, err
 	}
-	return records, m.addErasureTimes(ctx, records)
+	return records, m.addSearches(ctx, records)
 }
 
 func (m *Manager) addErased(ctx context.Context, records []PurgeRecord) error {
@@ -118,22 +126,40 @@ func (c *copyErasures) lastOutside(stream erasure.Tag) time.Time {
 	return c.newest
 }
 
-// addErasureTimes follows addErased, so that it covers a page that was dropped in between.
-func (m *Manager) addErasureTimes(ctx context.Context, records []PurgeRecord) error {
+// addSearches follows addErased, so that it covers a page that was dropped in between.
+func (m *Manager) addSearches(ctx context.Context, records []PurgeRecord) error {
 	head, err := erasure.LoadHead(ctx, m.state)
 	if err != nil {
 		return err
 	}
-	receipts, err := erasure.Receipts(ctx, m.state)
+	searches, err := erasure.LoadSearches(ctx, m.state)
 	if err != nil {
 		return err
 	}
-	var last time.Time
-	if i := slices.IndexFunc(receipts, func(r erasure.Receipt) bool { return r.Kind == erasure.KindErase }); i >= 0 {
-		last = receipts[i].Requested
+	epochs, err := m.cat.Topologies(ctx)
+	if err != nil {
+		return err
 	}
 	for i := range records {
-		records[i].ErasuresCompleteSince, records[i].LastErasure = head.Dropped.UTC(), last.UTC()
+		r := &records[i]
+		r.ErasuresCompleteSince, r.LastErasure = head.Dropped.UTC(), searches.LastErasure.UTC()
+		if unknown := searches.UnknownUntil(r.Stream); unknown.After(head.Dropped) {
+			r.ErasuresCompleteSince = unknown.UTC()
+		}
+		for _, search := range searches.Of(r.Stream) {
+			r.addUnsearched(search, epochs)
+		}
 	}
 	return nil
+}
+
+func (r *PurgeRecord) addUnsearched(search *erasure.SearchRecord, epochs []catalog.Topology) {
+	for i := range epochs {
+		c := segment.Chain{Epoch: epochs[i].Epoch, Shard: segment.ShardOf(r.Stream, epochs[i].Shards)}
+		// A client may keep numbers as doubles.
+		before := min(search.DeletedBefore(r.Stream, c), 1<<53)
+		if before > 1 || c.Epoch == search.Epoch {
+			r.Unsearched = append(r.Unsearched, UnsearchedRows{search.At, segment.Pos{Epoch: c.Epoch, Seq: before}})
+		}
+	}
 }
