@@ -203,7 +203,7 @@ func (r *auditorRun) auditOnce(ctx context.Context, t *tier, aud *auditor.Audito
 	if err != nil {
 		return sum, err
 	}
-	return sum, t.MaintainJournal(ctx)
+	return sum, t.RepairJournal(ctx)
 }
 
 func defaultLinger(ctx context.Context, t *tier) (time.Duration, error) {

@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/recovery/witness"
+	"github.com/strandline/strandline/segment"
 )
 
 // fsckAtOnce is how many objects fsck looks into at once: footers are small, and a
@@ -34,7 +35,7 @@ func (a *diagnoseCommands) fsckCommand() *cobra.Command {
 			" unknown ones never\n" +
 			"  unsettled   an uploaded segment is not in the catalog or, with --settled, any work is pending (exit 1)\n" +
 			"  unlisted    the store's listings omit live objects, so backups, moves and rebuilds are at risk (exit 3)\n" +
-			"  corrupt     an object is corrupt, but its live rows have a valid copy (exit 3; rotten in JSON)\n" +
+			"  corrupt     an object is corrupt, but its live rows have a valid copy; or a journal record is missing or corrupt (exit 3; rotten in JSON)\n" +
 			"  damage      rows are missing or corrupt (exit 3)\n" +
 			"  unreadable  the bucket responds, but reads of some objects fail (exit 5)\n\n" +
 			"Rows marked lost with accept-loss are listed but do not affect the verdict. If the bucket or catalog is unreachable, " +
@@ -208,6 +209,7 @@ func (a *diagnoseCommands) printSum(r *check.Report) error {
 func nextStep(r *check.Report) string {
 	awaitsRebuild := func(g check.GarbageItem) bool { return strings.Contains(g.Why, "strandline rebuild") }
 	published := func(d check.DamageItem) bool { return d.Key != "" || d.Stream != "" || d.Last == 0 }
+	inJournal := func(o check.RottenItem) bool { return strings.HasPrefix(o.Key, segment.JournalPrefix) }
 	switch {
 	case len(r.Damage) > 0 && !slices.ContainsFunc(r.Damage, published):
 		return "\nnext: restore the mirror key if it is missing, or restart the old writer on its disk; otherwise save the rows that cat can read, and run strandline accept-loss --mirror"
@@ -215,6 +217,8 @@ func nextStep(r *check.Report) string {
 		return "\nnext: run strandline explain KEY for each object; restore it from a replica or backup, or run strandline accept-loss"
 	case len(r.Unaccepted) > 0:
 		return "\nnext: " + acceptRebuildAdvice
+	case slices.ContainsFunc(r.Rotten, inJournal):
+		return "\nnext: run strandline auditor --once, which replaces the journal's records with a checkpoint of the catalog; do not rebuild before that"
 	case r.RottenTotal > 0:
 		return "\nnext: run strandline explain KEY for each object; overwrite the corrupt copy with a valid one, or run strandline rebuild if you put a lost slot back"
 	case r.UnlistedTotal > 0:

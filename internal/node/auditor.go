@@ -19,7 +19,7 @@ type AuditorConfig struct {
 	Duties auditor.Config
 	Settle settle.Config
 	Limits auditor.Limits
-	// Once skips the journal update at the start, for a caller that ends with MaintainJournal.
+	// Once skips the journal update at the start, for a caller that ends with RepairJournal.
 	Once bool
 	// Room pauses compaction while the disk is nearly full. It may be nil.
 	Room *RewriteRoom

@@ -13,6 +13,9 @@ import (
 // journalEvery bounds how far a rebuild sets back stream cursors while an auditor runs.
 const journalEvery = 5 * time.Minute
 
+// journalCheckEvery separates an auditor's searches for gaps. Each reads up to a few thousand records.
+const journalCheckEvery = 6 * time.Hour
+
 // journalAtClose is how long the journal may delay a shutdown.
 const journalAtClose = time.Second
 
@@ -41,7 +44,27 @@ func (n *Node) MaintainJournal(ctx context.Context) error {
 	return nil
 }
 
-// maintainingJournal adds MaintainJournal to the sweep duty, whose passes never overlap, and to Close.
+// RepairJournal is MaintainJournal, and then writes a checkpoint if a record that a rebuild needs is missing or corrupt.
+func (n *Node) RepairJournal(ctx context.Context) error {
+	if err := n.MaintainJournal(ctx); err != nil {
+		return err
+	}
+	gaps, err := journal.New(n.Catalog, n.Classes).FindGaps(ctx, 1)
+	if err != nil {
+		return fmt.Errorf("check the recovery journal: %w", err)
+	}
+	if len(gaps) == 0 {
+		return nil
+	}
+	n.log().Warn("records of the recovery journal are missing or corrupt; replacing them with a checkpoint. Check that nothing else deletes from the bucket", "records", len(gaps), "key", gaps[0].Key)
+	if err := journal.RequestCheckpoint(ctx, n.Catalog); err != nil {
+		return fmt.Errorf("repair the recovery journal: %w", err)
+	}
+	return n.MaintainJournal(ctx)
+}
+
+// maintainingJournal adds MaintainJournal to Close, and to the sweep duty, whose passes never overlap.
+// The first pass, and one every journalCheckEvery, repairs the journal too.
 func (n *Node) maintainingJournal(next aroundDuty, once bool) aroundDuty {
 	n.OnClose(func() error {
 		ctx, cancel := context.WithTimeout(context.Background(), journalAtClose)
@@ -51,9 +74,9 @@ func (n *Node) maintainingJournal(next aroundDuty, once bool) aroundDuty {
 		}
 		return nil
 	})
-	var last time.Time
+	var last, checked time.Time
 	if once {
-		last = n.now()
+		last, checked = n.now(), n.now()
 	}
 	return func(ctx context.Context, duty string, run func(context.Context) (int, error)) (int, error) {
 		both := func(ctx context.Context) (int, error) {
@@ -62,7 +85,14 @@ func (n *Node) maintainingJournal(next aroundDuty, once bool) aroundDuty {
 				return worked, err
 			}
 			last = n.now()
-			return worked, n.MaintainJournal(ctx)
+			if last.Sub(checked).Abs() < journalCheckEvery {
+				return worked, n.MaintainJournal(ctx)
+			}
+			if err := n.RepairJournal(ctx); err != nil {
+				return worked, err
+			}
+			checked = last
+			return worked, nil
 		}
 		if next == nil {
 			return both(ctx)

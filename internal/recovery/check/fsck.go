@@ -62,7 +62,7 @@ func Fsck(ctx context.Context, cat catalog.Catalog, classes objstore.Classes, cf
 		passed: map[string]bool{},
 		held:   semaphore.NewWeighted(refsAtOnce), decoding: semaphore.NewWeighted(deepBytes),
 	}
-	steps := []func(context.Context) error{w.begin, w.heads, w.chainRows, w.mirrored, w.transactions, w.buckets, w.uploads, w.streams, w.reclaims, w.findings}
+	steps := []func(context.Context) error{w.begin, w.heads, w.chainRows, w.mirrored, w.transactions, w.buckets, w.journalGaps, w.uploads, w.streams, w.reclaims, w.findings}
 	if cfg.Settled {
 		steps = append(steps, w.settled)
 	}

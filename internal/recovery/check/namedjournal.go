@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/strandline/strandline/catalog"
@@ -99,6 +100,25 @@ func (w *walk) journalKeys(ctx context.Context, at place, listed []string) ([]st
 		return nil, passed(w.pass(ctx, at, key, err))
 	})
 	return append(slices.Concat(keys, linked), segment.JournalKey(mark.Entry().Generation, mark.Entry().Number, 0)), err
+}
+
+// journalGaps reports the records that a rebuild would miss. One that only the listing omits is reported as that.
+func (w *walk) journalGaps(ctx context.Context) error {
+	gaps, err := journal.New(w.cat, w.classes).FindGaps(ctx, min(w.cfg.Concurrency, journalReads))
+	if refused(err) && w.report.UnreadableTotal > 0 { // the walk of the bucket has read the same records
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("check the recovery journal: %w", err)
+	}
+	for _, gap := range gaps {
+		isUnlisted := func(u UnlistedItem) bool { return strings.HasPrefix(u.Key, gap.Key) }
+		if !slices.ContainsFunc(w.report.Unlisted, isUnlisted) {
+			bucket := w.classes[string(segment.ClassStandard)].First().Name()
+			w.rotten(RottenItem{Key: gap.Key, Bucket: bucket, Why: gap.Why + ", so a rebuild could bring back deleted rows or lose settings"})
+		}
+	}
+	return nil
 }
 
 // newestEntries returns a key that each of the newest entry numbers has, if it is that of a change or of a checkpoint.

@@ -41,7 +41,7 @@ func (r *run) findRestoreMarks(ctx context.Context) error {
 		return nil
 	}
 	var unseen []string
-	if !r.links.lostTrims {
+	if !r.lostTrims {
 		unseen = append(unseen, LostTrimsKey)
 	}
 	if !r.hasLaterErasures {

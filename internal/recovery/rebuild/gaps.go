@@ -9,8 +9,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
-	"github.com/strandline/strandline/internal/recovery/journal"
-	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -20,45 +18,13 @@ const lostRecordNote = "A record of deletions or settings is missing or corrupt.
 // LostRecord reports whether this rebuild found that a record of deletions or settings is missing or corrupt.
 func (r *Report) LostRecord() bool { return slices.Contains(r.Notes, lostRecordNote) }
 
-// journalLinks is what the records show about each other.
-type journalLinks struct {
-	// base is the newest complete checkpoint or export. It replaces every entry up to itself.
-	base      witness.Entry
-	complete  map[witness.Entry]bool // by entry that was listed
-	named     []witness.Entry        // by a later entry
-	damaged   []witness.Entry
-	lostTrims bool // a record under trims/ is corrupt
-}
-
-func entryOf(k segment.Key) witness.Entry { return witness.Entry{Generation: k.Revision, Number: k.N} }
-
-// add notes an entry before its records are applied. Entries come in order.
-func (l *journalLinks) add(e journalEntry) {
-	id, complete := entryOf(e[0].Key), e.complete()
-	if complete && (e.checkpoint() || journal.IsExport(e[0].Key)) {
-		l.base = id
-	}
-	if !complete && e[len(e)-1].parts > 0 {
-		l.damaged = append(l.damaged, id)
-	}
-	if !journal.IsExport(e[0].Key) {
-		l.complete[id] = complete
-	}
-}
-
 // checkGaps holds expiry if an acknowledged change may be lost, because it may have been a rule
 // that protects rows.
 func (r *run) checkGaps(ctx context.Context) error {
-	l := &r.links
-	gap := l.lostTrims && (r.exported == nil || !r.previousCurrent) || slices.ContainsFunc(l.damaged, func(id witness.Entry) bool { return id.After(l.base) })
-	for _, id := range append(l.named, r.lastEntry) {
-		complete, listed := l.complete[id]
-		if complete || !id.After(l.base) {
-			continue
-		}
-		if gap = true; listed {
-			continue
-		}
+	r.links.Name(r.lastEntry.Generation, r.lastEntry.Number)
+	absent, incomplete := r.links.Gaps()
+	gap := r.lostTrims && (r.exported == nil || !r.previousCurrent) || len(absent)+len(incomplete) > 0
+	for _, id := range absent {
 		key := segment.JournalKey(id.Generation, id.Number, 0)
 		if _, err := r.buckets[0].Head(ctx, key); err == nil {
 			r.buckets[0].omitted = append(r.buckets[0].omitted, key)

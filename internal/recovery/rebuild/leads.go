@@ -102,7 +102,7 @@ func (r *run) gatherEvidence() {
 		}
 	}
 	for _, rec := range r.records {
-		complete, applied := r.links.complete[entryOf(rec.Key)]
+		complete, applied := r.links.Complete(rec.Key)
 		if rec.Kind != segment.KeyJournal || !applied || complete {
 			continue
 		}

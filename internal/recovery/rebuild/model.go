@@ -10,7 +10,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
-	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -37,7 +36,8 @@ type contents struct {
 	checkpointed bool // the bucket has a complete checkpoint of the journal
 	hasCut       bool // an entry has a cut of the transactions
 	forgotAborts bool // the record of some abort is gone
-	links        journalLinks
+	lostTrims    bool // a record under trims/ is corrupt
+	links        journal.Links
 
 	hasLaterErasures bool // the bucket has ErasuresKey
 
@@ -53,7 +53,6 @@ func newContents() *contents {
 	return &contents{
 		objects: map[string]*object{}, state: map[string][]byte{}, recorded: map[segment.Epoch]catalog.Topology{},
 		chains: map[segment.Chain]*chain{}, streams: map[string]*stream{}, cuts: map[cut]remainder{},
-		links:  journalLinks{complete: map[witness.Entry]bool{}},
 		report: Report{Missing: []Missing{}, Accepted: []Missing{}, Damaged: []Damaged{}, Notes: []string{}},
 	}
 }

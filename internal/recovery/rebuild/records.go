@@ -115,9 +115,9 @@ func (r *run) unlessDamaged(rec *record, err error) error {
 	r.damaged(rec.name, causeOf(err))
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.links.lostTrims = r.links.lostTrims || rec.Kind == segment.KeyTrim
+	r.lostTrims = r.lostTrims || rec.Kind == segment.KeyTrim
 	if rec.Kind == segment.KeyJournal {
-		r.links.damaged = append(r.links.damaged, entryOf(rec.Key))
+		r.links.Corrupt(rec.Key)
 	}
 	return nil
 }
@@ -263,7 +263,7 @@ func (r *run) readJournalRecord(ctx context.Context, rec *record, decoding chan 
 func (r *run) applyEntry(e journalEntry) error {
 	complete := e.complete()
 	r.checkpointed = r.checkpointed || complete && e.checkpoint() && e[0].bucket != nil && e[0].N > 0
-	r.links.add(e)
+	r.links.Add(e[len(e)-1].Key, e[len(e)-1].parts, complete)
 	if complete && (e.checkpoint() || journal.IsExport(e[0].Key)) {
 		r.startListing()
 		// A restored bucket lacks the entries that deleted the records which this one omits. But an
@@ -282,9 +282,7 @@ func (r *run) applyEntry(e journalEntry) error {
 		if !complete {
 			decoded.Covers = nil
 		}
-		for _, n := range decoded.After {
-			r.links.named = append(r.links.named, witness.Entry{Generation: rec.Revision, Number: n})
-		}
+		r.links.Name(rec.Revision, decoded.After...)
 		events = append(events, decoded.Events...)
 		r.applyState(decoded)
 		r.applyChains(decoded)

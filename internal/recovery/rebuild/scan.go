@@ -43,7 +43,7 @@ func (r *run) list(ctx context.Context) error {
 
 func (r *run) addListed(b *bucket, info *objstore.Info) {
 	r.fromBackup = r.fromBackup || info.Key == RestoreKey
-	r.links.lostTrims = r.links.lostTrims || info.Key == LostTrimsKey
+	r.lostTrims = r.lostTrims || info.Key == LostTrimsKey
 	r.hasLaterErasures = r.hasLaterErasures || info.Key == ErasuresKey
 	if k, err := segment.ParseKey(info.Key); err == nil {
 		r.addKey(b, k, info)
