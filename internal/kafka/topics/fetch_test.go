@@ -395,3 +395,20 @@ func TestReplacedLeaderDoesNotResetConsumers(t *testing.T) {
 		x.Want(old.fetch(3).Err, localtier.ErrNotOwner)
 	})
 }
+
+// The replaced leader's disk lacks its successor's records, which must not look deleted.
+func TestReplacedLeaderDoesNotLoadItsSuccessorsEnd(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		old := x.start()
+		old.create("orders", 1)
+		old.Write("other", localtier.AckShared, 1, 10)
+		old.wantRange(0, 0)
+		x.start().Write(orders0Stream, localtier.AckShared, 3, 10)
+		old.Log.Topics().Reload(orders0Stream) // as after some minutes without use
+		x.Want(old.fetch(0).Err, localtier.ErrNotOwner)
+		x.Must(old.Log.Topics().Load(t.Context(), []string{orders0Stream}))
+		if old.Log.Topics().Loaded(orders0Stream) {
+			t.Fatal("it has loaded the end together with those of other partitions")
+		}
+	})
+}

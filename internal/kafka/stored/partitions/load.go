@@ -86,10 +86,25 @@ func (s *Shard) readEnd(ctx context.Context, stream string) (topic.End, error) {
 		return topic.End{}, err
 	}
 	end, err := s.finder().End(pinned, stream)
-	if err == nil && end.HasUnsavedGap() {
+	if err != nil {
+		return topic.End{}, err
+	}
+	if s.mayBeSuccessors(end) {
+		if err := s.log.ConfirmOwner(ctx, stream); err != nil {
+			return topic.End{}, err
+		}
+	}
+	if end.HasUnsavedGap() {
 		err = s.saveGap(ctx, stream, end)
 	}
 	return end, err
+}
+
+// mayBeSuccessors reports whether an end in the catalog is after the rows that this owner knows to be absorbed.
+// If the owner has been replaced, its disk lacks those rows, and reads would take them for deleted.
+func (s *Shard) mayBeSuccessors(end topic.End) bool {
+	unabsorbed, _ := s.log.Frontier()
+	return !end.Last.Less(unabsorbed)
 }
 
 func (s *Shard) finder() topic.Finder {
@@ -108,7 +123,7 @@ func (s *Shard) saveGap(ctx context.Context, stream string, end topic.End) error
 }
 
 // LoadMany is Load with shared requests. It also waits for partitions that others are loading. It leaves
-// those with an unsaved gap to Load.
+// those with an unsaved gap, or with rows that may be a successor's, to Load.
 func (s *Shard) LoadMany(ctx context.Context, streams []string) (err error) {
 	cs, begun := &s.counters, map[string]*counter{}
 	var others []chan struct{}
@@ -151,7 +166,7 @@ func (s *Shard) readEnds(ctx context.Context, begun map[string]*counter) error {
 		return err
 	}
 	found := func(stream string, end topic.End) {
-		if !end.HasUnsavedGap() {
+		if !end.HasUnsavedGap() && !s.mayBeSuccessors(end) {
 			s.counters.finish(begun[stream], end, s.opts.Now())
 		}
 	}
