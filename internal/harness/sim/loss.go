@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"errors"
+	"iter"
 	"slices"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/recovery/check"
+	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -170,7 +172,7 @@ func (k *checker) isLost(stream string, at segment.Pos) bool {
 // atLoss says whether the next live row of a stream from a position on was lost, now or at
 // any time during the current read of p.
 func (k *checker) atLoss(v memory.View, p *process, stream string, at segment.Pos) bool {
-	if r := refFrom(v, stream, at); k.sim.rebuilt && r != nil && r.Kind == catalog.RefLost {
+	if s := v.Stream(stream); k.sim.rebuilt && s != nil && reachesLostRef(liveRefs(v, s), at, k.nextDeliverable(v, stream, at)) {
 		return true // a rebuild marks the streams that a missing slot may have held
 	}
 	t := k.model.stream(stream)
@@ -183,6 +185,35 @@ func (k *checker) atLoss(v memory.View, p *process, stream string, at segment.Po
 		}
 		if p.readStart.wasLive(stream, t.chain[i], t.at[i]) && k.isLost(stream, t.at[i]) {
 			return true
+		}
+	}
+	return false
+}
+
+// nextDeliverable returns a stream's first row from a position on that is live and was not cleaned.
+func (k *checker) nextDeliverable(v memory.View, stream string, at segment.Pos) segment.Pos {
+	t := k.model.stream(stream)
+	for i := t.find(at); i < len(t.at); i++ {
+		if k.isLive(v, stream, t.chain[i], t.at[i]) && !k.wasCleaned(stream, t.at[i]) {
+			return t.at[i]
+		}
+	}
+	return streamops.End
+}
+
+func liveRefs(v memory.View, s *catalog.Stream) iter.Seq[*catalog.Ref] {
+	return slices.Values(slices.DeleteFunc(slices.Collect(v.StreamRefs(s.ID)), func(r *catalog.Ref) bool { return r.LastPos().Less(v.LiveFrom(r)) }))
+}
+
+// reachesLostRef reports whether a read from a position meets a lost ref before it has a row to deliver.
+func reachesLostRef(refs iter.Seq[*catalog.Ref], from, nextRow segment.Pos) bool {
+	for r := range refs {
+		switch {
+		case r.LastPos().Less(from):
+		case r.Kind == catalog.RefLost:
+			return true
+		case !r.LastPos().Less(nextRow):
+			return false
 		}
 	}
 	return false
