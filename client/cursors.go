@@ -49,11 +49,11 @@ func cursorCall(method, what, stream, name string) (*call, error) {
 // starts at the first live row. The error is ErrTrimmed or ErrDeleted if rows were deleted before
 // the cursor acknowledged them.
 func (c *Client) PullCursor(ctx context.Context, stream, name string, limit int) iter.Seq2[Row, error] {
-	return c.pullCursor(ctx, stream, ConsumeOptions{Name: name, Limit: limit}, "")
+	return c.pullCursor(ctx, stream, ConsumeOptions{Name: name, Limit: limit})
 }
 
-// pullCursor makes one pull. processed is the position of the last row that a follower has handled, if any.
-func (c *Client) pullCursor(ctx context.Context, stream string, o ConsumeOptions, processed string) iter.Seq2[Row, error] {
+// pullCursor makes one pull.
+func (c *Client) pullCursor(ctx context.Context, stream string, o ConsumeOptions) iter.Seq2[Row, error] {
 	q, err := cursorCall(http.MethodPost, "pull for", stream, o.Name)
 	if err != nil {
 		return failing(err)
@@ -61,9 +61,6 @@ func (c *Client) pullCursor(ctx context.Context, stream string, o ConsumeOptions
 	q.path += "/pull"
 	if o.Follow {
 		q.query.Set("wait", consumeWait)
-	}
-	if o.Follow && processed != "" {
-		q.header = http.Header{"Strandline-Processed": {processed}}
 	}
 	return c.read(ctx, *q, ReadOptions{Limit: cmp.Or(o.Limit, 1000)})
 }
@@ -137,7 +134,7 @@ type ConsumeOptions struct {
 	// Limit is the total number of rows; 0 is unlimited.
 	Limit int
 	// Follow waits for new rows, and for the stream to be created, until the context ends. If the stream
-	// is deleted meanwhile, the error is ErrDeleted. The next call then waits for a new stream of that name.
+	// is deleted after its last row was acknowledged, it waits for a new stream of that name.
 	Follow bool
 }
 
@@ -161,12 +158,12 @@ func (c *Client) Consume(ctx context.Context, stream string, o ConsumeOptions, h
 	if o.Limit < 0 {
 		return fmt.Errorf("consume %q: %w: Limit %d", stream, ErrConfig, o.Limit)
 	}
-	left, pause, last := cmp.Or(o.Limit, math.MaxInt), consumePollMin, ""
+	left, pause := cmp.Or(o.Limit, math.MaxInt), consumePollMin
 	for left > 0 {
 		began := time.Now()
-		batch, more, err := c.pullBatch(ctx, stream, ConsumeOptions{Name: o.Name, Limit: min(left, consumeRows), Follow: o.Follow}, last)
+		batch, more, err := c.pullBatch(ctx, stream, ConsumeOptions{Name: o.Name, Limit: min(left, consumeRows), Follow: o.Follow})
 		if len(batch) > 0 {
-			last = batch[len(batch)-1].Position()
+			last := batch[len(batch)-1].Position()
 			if err := handle(batch); err != nil {
 				return err
 			}
@@ -189,9 +186,9 @@ func (c *Client) Consume(ctx context.Context, stream string, o ConsumeOptions, h
 }
 
 // pullBatch also returns the rows before an error. more means that further rows may follow.
-func (c *Client) pullBatch(ctx context.Context, stream string, o ConsumeOptions, processed string) (batch []Row, more bool, _ error) {
+func (c *Client) pullBatch(ctx context.Context, stream string, o ConsumeOptions) (batch []Row, more bool, _ error) {
 	size := 0
-	for row, err := range c.pullCursor(ctx, stream, o, processed) {
+	for row, err := range c.pullCursor(ctx, stream, o) {
 		if err != nil {
 			return batch, true, err // the next pull reports a lasting error again
 		}

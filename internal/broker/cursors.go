@@ -60,8 +60,8 @@ func (s *Session) checkCursor(ctx context.Context, scope string, id streamops.Cu
 // PullCursor yields up to r.Limit rows after a cursor, which is created if necessary and does not
 // move, unless only aborted rows follow it. With r.From, it yields the rest of an interrupted pull
 // instead. If there is no row, or no stream yet, it waits for one up to wait. A pull that does not
-// wait ends with ErrUnpublished if it may have stopped before another process's local rows. One that
-// waits fails with coldload.ErrDeleted if the stream is deleted meanwhile, or has been since r.Processed.
+// wait ends with ErrUnpublished if it may have stopped before another process's local rows.
+// Deleting the stream fails a pull only if that deletes an unacknowledged row.
 func (s *Session) PullCursor(ctx context.Context, id streamops.CursorID, r Range, wait time.Duration) iter.Seq2[Row, error] {
 	if err := s.checkCursor(ctx, access.Read, id); err != nil {
 		return failed(err)
@@ -70,36 +70,27 @@ func (s *Session) PullCursor(ctx context.Context, id streamops.CursorID, r Range
 		return failed(err)
 	}
 	if wait > 0 { // like a follow, it does not claim to have reached the end
-		return s.untilDeleted(ctx, id.Stream, r.lastReceived(), func(ctx context.Context, deletes *deleteWatch) iter.Seq2[Row, error] {
-			return s.cursorPull(ctx, id, r, deletes).rows(ctx, wait)
-		})
+		return s.cursorPull(ctx, id, r, r.From == segment.Pos{}).rows(ctx, wait)
 	}
 	origin := s.Origin(ctx, id.Stream) // before the rows, so that an upload in between hides none
-	return s.unlessIncomplete(origin, r.Limit, s.cursorPull(ctx, id, r, nil).rows(ctx, 0))
+	return s.unlessIncomplete(origin, r.Limit, s.cursorPull(ctx, id, r, false).rows(ctx, 0))
 }
 
-// cursorPull gets a watch if the pull waits.
-func (s *Session) cursorPull(ctx context.Context, id streamops.CursorID, r Range, deletes *deleteWatch) waitingPull {
-	likelyIdle := deletes != nil && r.From == segment.Pos{}
-	checked := r.lastReceived() == segment.Pos{}
+// cursorPull saves the first read if it is likely to find nothing, and the owner can confirm that.
+func (s *Session) cursorPull(ctx context.Context, id streamops.CursorID, r Range, likelyIdle bool) waitingPull {
 	commits := &commitFilter{broker: s.Broker}
-	return waitingPull{Session: s, commits: commits, deletes: deletes, src: &streamSource{s.epoch, id.Stream}, pull: func() iter.Seq2[Row, error] {
-		idle, mustCheck := likelyIdle && s.isIdle(ctx, id, deletes), !checked
-		likelyIdle, checked = false, true
+	return waitingPull{Session: s, commits: commits, src: &streamSource{s.epoch, id.Stream}, pull: func() iter.Seq2[Row, error] {
+		idle := likelyIdle && s.isIdle(ctx, id)
+		likelyIdle = false
 		if idle {
 			return func(func(Row, error) bool) {}
-		}
-		if mustCheck {
-			if err := deletes.check(ctx, s.catalog); err != nil {
-				return failed(err)
-			}
 		}
 		return s.pullCursor(ctx, id, r, commits)
 	}}
 }
 
 // isIdle reports that no row follows a cursor, if the stream's owner can tell that cheaply.
-func (b *Broker) isIdle(ctx context.Context, id streamops.CursorID, deletes *deleteWatch) bool {
+func (b *Broker) isIdle(ctx context.Context, id streamops.CursorID) bool {
 	log := b.StreamLog(id.Stream)
 	if !log.Exists() {
 		return false
@@ -111,9 +102,6 @@ func (b *Broker) isIdle(ctx context.Context, id streamops.CursorID, deletes *del
 	next, stream, err := b.streams.CursorAndStream(ctx, id)
 	if err != nil {
 		return false
-	}
-	if deletes.observe(deletedBefore(&stream)) != nil {
-		return true // the wait reports it
 	}
 	caughtUp := stream.Last == segment.Pos{} || stream.Last.Less(next)
 	if next = later(next, log.pos(first)); !caughtUp || next.Epoch != log.chain.Epoch {

@@ -352,8 +352,6 @@ func TestCaughtUpFollowersAreToldOfADelete(t *testing.T) {
 				follow := func(b *broker.Broker, r broker.Range) func() (int, error) {
 					return ended(b.As(broker.Caller{}).FollowRows(ctx, "wf/a", r, func(broker.Start) {}))
 				}
-				cursor := streamops.CursorID{Stream: "wf/a", Name: "c"}
-				sitetest.Must(owner.ResetCursor(ctx, cursor, broker.Position{Pos: streamops.End}))(t)
 				want := func(what string, result func() (int, error), rows int, kind error) {
 					t.Helper()
 					if n, err := result(); n != rows || !errors.Is(err, kind) {
@@ -362,23 +360,18 @@ func TestCaughtUpFollowersAreToldOfADelete(t *testing.T) {
 				}
 				atOwner, atReader := follow(w.Broker, broker.Range{}), follow(reader, broker.Range{})
 				atEnd := follow(w.Broker, broker.Range{FromEnd: true})
-				pull := ended(owner.PullCursor(ctx, cursor, broker.Range{}, time.Minute))
 				time.Sleep(2 * time.Second)
 
 				remove(x, owner)
-				later := []func() (int, error){follow(w.Broker, broker.Range{}), ended(owner.PullCursor(ctx, cursor, broker.Range{Limit: 1}, time.Minute))}
+				later := follow(w.Broker, broker.Range{})
 				w.write(t, "wf/a", localtier.AckMirrored, 1)
 				time.Sleep(2 * time.Second)
 				want("at the owner", atOwner, 2, coldload.ErrDeleted)
 				want("at a reader", atReader, 2, coldload.ErrDeleted)
 				want("from the end", atEnd, 0, coldload.ErrDeleted)
-				want("a waiting pull", pull, 0, coldload.ErrDeleted)
-				for _, result := range later {
-					want("begun after the delete", result, 1, nil)
-				}
+				want("begun after the delete", later, 1, nil)
 				last := segment.Pos{Epoch: 1, Seq: 2}
 				want("resumed", follow(w.Broker, broker.Range{From: last.Next(), Resumed: true}), 0, coldload.ErrDeleted)
-				want("the next pull", ended(owner.PullCursor(ctx, cursor, broker.Range{Processed: last}, time.Minute)), 0, coldload.ErrDeleted)
 			})
 		})
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"slices"
 	"strings"
 	"sync"
@@ -18,7 +17,7 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// A follow or a waiting pull ends when its stream is deleted, even if it has missed no row. Every delete
+// A follow ends when its stream is deleted, even if it has missed no row. Every delete
 // runs at the shard's owner, if there is one, which tells its followers before the stream can be appended
 // to again. A writer that relays them passes that on. All others see the delete in their polls of the tip.
 
@@ -104,19 +103,6 @@ func (w *deleteWatch) end(err error) {
 	}
 }
 
-// explain replaces the error of a read that the watch has interrupted.
-func (w *deleteWatch) explain(err error) error {
-	if w == nil || err == nil {
-		return err
-	}
-	w.all.mu.Lock()
-	defer w.all.mu.Unlock()
-	if w.err == nil || errors.Is(err, coldload.ErrDeleted) {
-		return err
-	}
-	return w.err
-}
-
 func (ws *deleteWatches) each(stream string, f func(*deleteWatch)) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -167,19 +153,6 @@ func (b *Broker) announceDeletes(ctx context.Context, selects func(stream string
 func (b *Broker) announceRelayed(stream string, err error) {
 	if refusal, ok := errors.AsType[*OwnerError](err); ok && refusal.Code == "deleted" {
 		b.deletes.announce(stream, refusal.From)
-	}
-}
-
-// untilDeleted ends a waiting pull like a follow.
-func (b *Broker) untilDeleted(ctx context.Context, stream string, seen segment.Pos, pull func(context.Context, *deleteWatch) iter.Seq2[Row, error]) iter.Seq2[Row, error] {
-	return func(yield func(Row, error) bool) {
-		ctx, w, release := b.deletes.watch(ctx, stream, seen)
-		defer release()
-		for row, err := range pull(ctx, w) {
-			if !yield(row, w.explain(err)) {
-				return
-			}
-		}
 	}
 }
 

@@ -66,9 +66,7 @@ type Range struct {
 	// Start replaces Token for a follower that has received no row yet. If the log diverged before
 	// it, the follower starts at that point instead of failing.
 	Start *segment.Token
-	// Processed is the last row that the caller of a waiting pull has processed, or zero.
-	Processed segment.Pos
-	Limit     int // rows; 0 is no limit
+	Limit int // rows; 0 is no limit
 	// Rows before Since, and from Until on, are omitted. The zero time is no bound.
 	Since, Until time.Time
 	// FromEnd starts Tail rows before the end of a stream.
@@ -121,7 +119,7 @@ func (r *Range) lastReceived() segment.Pos {
 	if (r.Resumed || afterToken) && r.From.Seq > 1 {
 		return segment.Pos{Epoch: r.From.Epoch, Seq: r.From.Seq - 1}
 	}
-	return r.Processed
+	return segment.Pos{}
 }
 
 func (r *Range) bounds() coldload.Bounds {

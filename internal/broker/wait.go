@@ -21,8 +21,6 @@ type waitingPull struct {
 	pull func() iter.Seq2[Row, error]
 	// commits is the filter that pull uses.
 	commits *commitFilter
-	// deletes ends the wait of a stream's cursor. It may be nil.
-	deletes *deleteWatch
 	// pollsCatalog reports whether rows can become available without a new commit. It may be nil.
 	pollsCatalog func() bool
 }
@@ -98,11 +96,8 @@ func (w waitingPull) watch(ctx context.Context) (await func() bool, release func
 func (w waitingPull) watchCatalog(ctx context.Context) (await func() bool, release func()) {
 	key, mirrored := w.src.key(), w.mirrorTails.watch(w.src.stream())
 	releaseTip := w.tips.hold(key)
-	seen, err := w.src.tip(ctx) // after an error, the next poll differs and causes one more pull
-	if err == nil || errors.Is(err, catalog.ErrNotFound) {
-		_ = w.deletes.observe(seen.deletedBefore) // it ends ctx
-	}
-	var unseen segment.Seq // the first mirrored row that no pull has followed
+	seen, _ := w.src.tip(ctx) // after an error, the next poll differs and causes one more pull
+	var unseen segment.Seq    // the first mirrored row that no pull has followed
 	return func() bool {
 		for began, _ := w.tips.turn(key); ; {
 			tail := mirrored.tail(ctx, w.src.newestChain())
@@ -114,7 +109,7 @@ func (w waitingPull) watchCatalog(ctx context.Context) (await func() bool, relea
 			if turn != began || tail.absorbPoll != 0 {
 				if now, err := w.tips.get(ctx, key, tail.absorbPoll, w.src.tip); now != seen || err != nil && !errors.Is(err, catalog.ErrNotFound) && turn != began {
 					seen = now
-					return err != nil || w.deletes.observe(now.deletedBefore) == nil
+					return true
 				}
 			}
 			if turn != began && w.Forwards() {

@@ -40,9 +40,6 @@ func cursorOf(r *http.Request) streamops.CursorID {
 }
 
 // pullCursor sends the rows after a cursor, or with after=, the rest of an interrupted pull.
-// processedHeader is not a parameter, because earlier releases refuse those that they do not know.
-const processedHeader = "Strandline-Processed"
-
 func (s *server) pullCursor(w http.ResponseWriter, r *http.Request) {
 	session, q := s.session(w, r), r.URL.Query()
 	rows, err := broker.ParseRange("", q.Get("after"), "", session.Epoch())
@@ -53,12 +50,10 @@ func (s *server) pullCursor(w http.ResponseWriter, r *http.Request) {
 		err = checkStreamEpoch(w, r, session, rows)
 	}
 	wait, waitErr := waitOf(r)
-	processed, headerErr := broker.ParsePosition(processedHeader, r.Header.Get(processedHeader), session.Epoch())
-	if err = cmp.Or(err, waitErr, headerErr); err != nil {
+	if err = cmp.Or(err, waitErr); err != nil {
 		s.fail(w, r, err)
 		return
 	}
-	rows.Processed = processed.Pos
 	setOrigin(w, session.Origin(r.Context(), r.PathValue("stream")))
 	s.stream(w, r, session, session.PullCursor(r.Context(), cursorOf(r), rows, wait), true)
 }

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"net/url"
 	"testing"
@@ -41,7 +40,7 @@ func TestFollowersOfEveryWriterAreToldOfADelete(t *testing.T) {
 	mustNext(t, mustFollow(t, relay.URL, stream+"/rows", url.Values{"from": {"1.2"}}), "new")
 }
 
-func TestConsumerIsToldOfADeleteBetweenItsPulls(t *testing.T) {
+func TestConsumerContinuesAfterADelete(t *testing.T) {
 	t.Parallel()
 	relay, owner := newPeerPair(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
@@ -50,23 +49,17 @@ func TestConsumerIsToldOfADeleteBetweenItsPulls(t *testing.T) {
 	c, err := sdk.New(sdk.Config{URL: relay.URL, HTTP: relay.Client()})
 	relay.site.must(err)
 	owner.expect("POST "+stream+"/rows", "old", http.StatusOK, "")
-	err = c.Consume(ctx, name, sdk.ConsumeOptions{Name: "c", Follow: true}, func([]sdk.Row) error {
-		owner.expect("DELETE "+stream, "", http.StatusOK, "")
-		return nil
-	})
-	if !errors.Is(err, sdk.ErrDeleted) {
-		t.Fatalf("got %v, want ErrDeleted", err)
-	}
-	owner.expect("POST "+stream+"/rows", "new", http.StatusOK, "")
 	var got string
-	err = c.Consume(ctx, name, sdk.ConsumeOptions{Name: "c", Follow: true, Limit: 1}, func(rows []sdk.Row) error {
-		got = string(rows[0].Payload)
+	err = c.Consume(ctx, name, sdk.ConsumeOptions{Name: "c", Follow: true, Limit: 2}, func(rows []sdk.Row) error {
+		if got = string(rows[0].Payload); got == "old" {
+			owner.expect("DELETE "+stream, "", http.StatusOK, "")
+			owner.expect("POST "+stream+"/rows", "new", http.StatusOK, "")
+		}
 		return nil
 	})
 	if err != nil || got != "new" {
-		t.Errorf("the next consumer got %q, %v", got, err)
+		t.Errorf("the consumer ended with %q, %v", got, err)
 	}
-	owner.expect("POST "+stream+"/cursors/c/pull?wait=1s", "", http.StatusBadRequest, processedHeader, processedHeader, "x")
 }
 
 func TestIdleRuleRoutes(t *testing.T) {

@@ -943,12 +943,8 @@ paths:
       x-scope: read
       x-kind: named
       summary: Read the rows after a cursor without moving it
-      description: Creates the cursor at the first live row if necessary. Fails with trimmed or deleted if unacknowledged rows were deleted, until the cursor is reset. A pull that waits also fails with deleted if the stream is deleted meanwhile.
+      description: Creates the cursor at the first live row if necessary. Fails with trimmed or deleted if unacknowledged rows were deleted, until the cursor is reset. A cursor without such rows survives the deletion of its stream, and gets the rows of a new stream of that name.
       parameters:
-        - name: Strandline-Processed
-          in: header
-          description: The token of the last row that this consumer has processed. With wait, a delete of the stream since that row also fails the pull.
-          schema: {type: string}
         - name: limit
           in: query
           description: Maximum number of rows.

@@ -52,7 +52,7 @@ const (
 // forwardedHeaders are the request headers that an owner receives.
 var forwardedHeaders = []string{
 	"Authorization", "Accept", "Content-Type", "Content-Encoding", "Traceparent", "Tracestate", "User-Agent",
-	idempotencyHeader, producersOfHeader, lastEventHeader, endMarkerHeader, requestHeader, decodeHeader, processedHeader,
+	idempotencyHeader, producersOfHeader, lastEventHeader, endMarkerHeader, requestHeader, decodeHeader,
 	LocalUserHeader, clientHeader,
 }
 
