@@ -2,12 +2,9 @@ package broker
 
 import (
 	"context"
-	"slices"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -16,13 +13,7 @@ import (
 type feedTrims struct {
 	lock     chan struct{} // held during queries
 	loadedAt time.Time
-	chains   map[segment.Chain]chainTrims
-}
-
-type chainTrims struct {
-	watermark segment.Seq
-	streams   catalog.Trims
-	from      segment.Seq // streams is valid from this row on
+	deleted  *deletedRows // as of loadedAt
 }
 
 // isLive reports whether no trim, delete, erasure or retention up to the given time affects a page.
@@ -42,16 +33,9 @@ func (f *feed) isLive(ctx context.Context, p *page, at time.Time) (bool, error) 
 		return true, nil
 	}
 	if t.loadedAt.Before(at) {
-		t.loadedAt, t.chains = time.Now(), map[segment.Chain]chainTrims{}
+		t.loadedAt, t.deleted = time.Now(), newDeletedRows(f.cache.catalog, f.cache.erasures)
 	}
-	mask, err := f.cache.erasures.Mask(ctx, p.chain)
-	if err != nil {
-		return false, err
-	}
-	if slices.ContainsFunc(p.rows, func(r pageRow) bool { return mask.Has(r.stream, r.seq) }) {
-		return false, nil
-	}
-	if live, err := t.check(ctx, f.cache.catalog, p); !live {
+	if deleted, err := t.deleted.hasAny(ctx, p.chain, p.rows[0].seq, p.eachRow); deleted || err != nil {
 		return false, err
 	}
 	f.cache.mu.Lock()
@@ -66,22 +50,10 @@ func (f *feed) checkedSince(p *page, at time.Time) bool {
 	return !p.liveAt.Before(at)
 }
 
-func (t *feedTrims) check(ctx context.Context, cat catalog.Catalog, p *page) (bool, error) {
-	c, ok := t.chains[p.chain]
-	if !ok || p.rows[0].seq < c.from {
-		row, err := cat.Chain(ctx, p.chain)
-		if err != nil {
-			return false, err
-		}
-		c = chainTrims{watermark: row.WatermarkSeq, streams: catalog.Trims{}, from: p.rows[0].seq}
-		t.chains[p.chain] = c
-	}
-	names := make([]string, len(p.rows))
+func (p *page) eachRow(yield func(stream string, seq segment.Seq) bool) {
 	for i := range p.rows {
-		names[i] = p.rows[i].stream
+		if !yield(p.rows[i].stream, p.rows[i].seq) {
+			return
+		}
 	}
-	if err := forgotten.LoadTrims(ctx, c.streams, cat, segment.Pos{Epoch: p.chain.Epoch, Seq: c.from}, names); err != nil {
-		return false, err
-	}
-	return !slices.ContainsFunc(p.rows, func(r pageRow) bool { return r.seq <= c.watermark || r.seq < c.streams[r.stream] }), nil
 }

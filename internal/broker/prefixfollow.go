@@ -249,17 +249,14 @@ func (f *prefixFollower) flushOmitted() error {
 // readEpoch reports whether it has sent every row of a closed epoch.
 func (f *prefixFollower) readEpoch(ctx context.Context) (finished bool, _ error) {
 	defer f.queues.dropAll()
-	for _, from := range f.at.Shards {
-		chain := f.at.Chain(from.Shard)
-		f.queues.start(ctx, chain, func(out tailOutput) *prefixTail { return f.newPrefixTail(f.options, f.allowed, chain, from.At, out) })
-	}
+	f.restartQueues(ctx)
 	for f.left > 0 {
 		f.queues.snapshot()
-		sent, err := f.sendQueued()
+		hadRows, err := f.sendQueued(ctx)
 		if err != nil {
 			return false, err
 		}
-		if sent {
+		if hadRows {
 			continue
 		}
 		ends := map[tailEnd]int{}
@@ -287,16 +284,39 @@ func (f *prefixFollower) readEpoch(ctx context.Context) (finished bool, _ error)
 	return false, nil
 }
 
-func (f *prefixFollower) sendQueued() (sent bool, _ error) {
-	rows, _ := f.queues.take(f.left)
+// restartQueues reads every chain from the position that was sent.
+func (f *prefixFollower) restartQueues(ctx context.Context) {
+	f.queues.dropAll()
+	for _, from := range f.at.Shards {
+		chain := f.at.Chain(from.Shard)
+		f.queues.start(ctx, chain, func(out tailOutput) *prefixTail { return f.newPrefixTail(f.options, f.allowed, chain, from.At, out) })
+	}
+}
+
+// sendQueued reports whether the queues had rows. Those that have waited for a slow client are checked again.
+func (f *prefixFollower) sendQueued(ctx context.Context) (hadRows bool, _ error) {
+	batch := f.queues.take(f.left)
+	waited := slices.DeleteFunc(slices.Clone(batch), func(t takenRows) bool { return time.Since(t.queued) < TrimCheckEvery })
+	deleted, err := f.anyDeleted(ctx, waited)
+	if err != nil {
+		return false, err
+	}
+	if deleted {
+		f.restartQueues(ctx)
+		return true, nil
+	}
 	for _, q := range f.queues.byChain {
 		if q.drained() {
 			q.from = q.seen.passed
 		}
 		f.at.Shards[q.chain.Shard].At = q.from
 	}
-	if len(rows) == 0 {
+	if len(batch) == 0 {
 		return false, nil
+	}
+	var rows [][]Row
+	for _, taken := range batch {
+		rows = append(rows, taken.rows...)
 	}
 	for _, some := range rows {
 		f.left -= len(some)

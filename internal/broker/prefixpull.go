@@ -10,7 +10,6 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/streams/streamops"
-	"github.com/strandline/strandline/segment"
 )
 
 const (
@@ -138,9 +137,6 @@ func (p *prefixPull) poll(ctx context.Context) (done bool, _ error) {
 	if err := p.checkMarks(ctx, c, held); err != nil {
 		return false, err
 	}
-	if err := p.dropErased(ctx); err != nil {
-		return false, err
-	}
 	p.matchQueues(ctx, c, held)
 	if err := p.storePassed(ctx, c, held); err != nil {
 		return false, err
@@ -148,8 +144,8 @@ func (p *prefixPull) poll(ctx context.Context) (done bool, _ error) {
 	if err := p.reportFailure(); err != nil {
 		return false, err
 	}
-	if p.fill(c, held); p.batch.Receipt != nil {
-		return true, nil
+	if taken := p.queues.take(p.Limit); len(taken) > 0 {
+		return p.fill(ctx, c, held, taken)
 	}
 	if p.Wait > 0 {
 		return p.batch.Skipped, nil
@@ -177,7 +173,7 @@ func (p *prefixPull) load(ctx context.Context) (c *streamops.PrefixCursor, err e
 
 // checkMarks fails if a delete has overtaken one of the member's chains, unless the pull skips such rows.
 func (p *prefixPull) checkMarks(ctx context.Context, c *streamops.PrefixCursor, held []*streamops.ChainProgress) error {
-	var skipped []segment.Chain
+	skipped := false
 	for _, progress := range held {
 		overtaken, err := p.streams.Overtaken(ctx, progress)
 		if err != nil {
@@ -187,39 +183,16 @@ func (p *prefixPull) checkMarks(ctx context.Context, c *streamops.PrefixCursor, 
 			return streamops.OvertakenError(p.id, progress.Chain.Shard)
 		}
 		if overtaken {
-			progress.Deleted, skipped = 0, append(skipped, progress.Chain)
+			progress.Deleted, skipped = 0, true
 		}
 	}
-	if len(skipped) == 0 {
+	if !skipped {
 		return nil
-	}
-	for _, chain := range skipped {
-		if q := p.queues.byChain[chain]; q != nil {
-			p.queues.drop(q) // it may have the deleted rows
-		}
 	}
 	if err := p.streams.SavePrefixCursor(ctx, c); err != nil {
 		return err
 	}
 	p.batch.Skipped = true
-	return nil
-}
-
-// dropErased discards the queues that would put an erased row into the batch. It checks the rows
-// themselves, because they may come from an owner that had not noticed the erasure yet.
-func (p *prefixPull) dropErased(ctx context.Context) error {
-	for _, q := range p.queues.inOrder() {
-		if q.drained() {
-			continue
-		}
-		mask, err := p.erasures.Mask(ctx, q.chain)
-		if err != nil {
-			return err
-		}
-		if q.hasErased(mask, p.Limit) {
-			p.queues.drop(q)
-		}
-	}
 	return nil
 }
 
@@ -279,17 +252,26 @@ func (p *prefixPull) storePassed(ctx context.Context, c *streamops.PrefixCursor,
 	return nil
 }
 
-func (p *prefixPull) fill(c *streamops.PrefixCursor, held []*streamops.ChainProgress) {
-	rows, taken := p.queues.take(p.Limit)
-	if len(taken) == 0 {
-		return
+// fill completes the batch, unless one of its rows has been deleted. The cursor's marks cannot show that:
+// a pull at another server may have cleared one, and neither an erasure nor a shard's retention sets any.
+func (p *prefixPull) fill(ctx context.Context, c *streamops.PrefixCursor, held []*streamops.ChainProgress, batch []takenRows) (done bool, _ error) {
+	deleted, err := p.anyDeleted(ctx, batch)
+	if deleted || err != nil {
+		for _, taken := range batch {
+			p.queues.drop(taken.queue)
+		}
+		signal(p.queues.wake) // the next poll reads those chains again
+		return false, err
 	}
-	p.batch.Rows, p.batch.Receipt = rows, &streamops.Receipt{Generation: c.Generation, Epoch: c.Epoch}
-	for _, q := range taken {
+	p.batch.Receipt = &streamops.Receipt{Generation: c.Generation, Epoch: c.Epoch}
+	for _, taken := range batch {
+		q := taken.queue
 		progress := held[slices.IndexFunc(held, func(h *streamops.ChainProgress) bool { return h.Chain == q.chain })]
+		p.batch.Rows = append(p.batch.Rows, taken.rows...)
 		p.batch.Receipt.Shards = append(p.batch.Receipt.Shards, streamops.ShardReceipt{Shard: q.chain.Shard, Step: progress.Step, At: q.from})
 		p.batch.Skipped = q.takeSkipped() || p.batch.Skipped
 	}
+	return true, nil
 }
 
 // reportFailure returns the error of a queue. The next pull reads that chain again.

@@ -1,13 +1,14 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
 )
@@ -74,9 +75,10 @@ type queueState struct {
 
 // queuePage has rows of one history.
 type queuePage struct {
-	rows  []Row
-	end   streamops.ShardPosition
-	bytes int64
+	rows   []Row
+	end    streamops.ShardPosition
+	bytes  int64
+	queued time.Time
 }
 
 func signal(ch chan struct{}) {
@@ -160,24 +162,61 @@ func (qs *prefixQueues) snapshot() {
 	})
 }
 
-// take removes up to limit rows of the snapshot, and returns the queues that they came from.
-func (qs *prefixQueues) take(limit int) (rows [][]Row, taken []*prefixQueue) {
+// takenRows is one queue's part of a batch.
+type takenRows struct {
+	queue  *prefixQueue
+	rows   [][]Row
+	queued time.Time // when the oldest was read
+}
+
+func (t *takenRows) eachRow(yield func(stream string, seq segment.Seq) bool) {
+	for _, rows := range t.rows {
+		for i := range rows {
+			if !yield(rows[i].Stream, rows[i].Seq) {
+				return
+			}
+		}
+	}
+}
+
+// take removes up to limit rows of the snapshot. They may have been deleted since they were read; see anyDeleted.
+func (qs *prefixQueues) take(limit int) (batch []takenRows) {
 	queues := qs.inOrder()
 	qs.turn++
 	for i := range queues {
 		q := queues[(qs.turn+i)%len(queues)]
-		if limit > 0 && len(q.seen.pages) > 0 {
-			taken = append(taken, q)
+		if limit == 0 || q.drained() {
+			continue
 		}
-		for limit > 0 && len(q.seen.pages) > 0 {
+		taken := takenRows{queue: q, queued: q.seen.pages[0].queued}
+		for limit > 0 && !q.drained() {
 			some := q.takePage(limit)
-			rows, limit = append(rows, some), limit-len(some)
+			taken.rows, limit = append(taken.rows, some), limit-len(some)
 		}
+		batch = append(batch, taken)
 	}
 	for _, q := range queues {
 		signal(q.room)
 	}
-	return rows, taken
+	return batch
+}
+
+// anyDeleted reports whether a batch has a row that was deleted, trimmed, erased or expired before the call.
+func (b *Broker) anyDeleted(ctx context.Context, batch []takenRows) (bool, error) {
+	deleted := newDeletedRows(b.catalog, b.erasures)
+	for i := range batch {
+		taken := &batch[i]
+		// A takeover can move a queue back, so each page may start with the lowest seq.
+		first := slices.MinFunc(taken.rows, func(a, b []Row) int { return cmp.Compare(a[0].Seq, b[0].Seq) })[0].Seq
+		found, err := deleted.hasAny(ctx, taken.queue.chain, first, taken.eachRow)
+		if err != nil {
+			return false, err
+		}
+		if found {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 func (q *prefixQueue) takePage(limit int) []Row {
@@ -200,23 +239,6 @@ func (q *prefixQueue) takePage(limit int) []Row {
 
 // drained reports whether the snapshot has no row left.
 func (q *prefixQueue) drained() bool { return len(q.seen.pages) == 0 }
-
-// hasErased reports whether a mask has any of the snapshot's first rows, up to a limit.
-func (q *prefixQueue) hasErased(mask *erasure.Mask, limit int) bool {
-	if mask.Last() < q.from.Next {
-		return false
-	}
-	for i := 0; i < len(q.seen.pages) && limit > 0; i++ {
-		rows := q.seen.pages[i].rows
-		for j := range min(limit, len(rows)) {
-			if mask.Has(rows[j].Stream, rows[j].Seq) {
-				return true
-			}
-		}
-		limit -= len(rows)
-	}
-	return false
-}
 
 // takeSkipped reports whether the queue has skipped rows since the last call.
 func (q *prefixQueue) takeSkipped() (skipped bool) {
@@ -253,7 +275,7 @@ func (q *prefixQueue) keep(b []byte) []byte {
 // passed implements tailOutput. It completes the current page, and then waits until there is room for another.
 func (q *prefixQueue) passed(ctx context.Context, at streamops.ShardPosition) error {
 	page := q.filling
-	q.filling, page.end = queuePage{}, at
+	q.filling, page.end, page.queued = queuePage{}, at, time.Now()
 	q.all.locked(func() {
 		if q.state.passed = at; len(page.rows) > 0 && !q.state.stopped {
 			q.state.pages = append(q.state.pages, page)

@@ -130,7 +130,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 	helpers := []string{
 		"AwaitFinal", "CheckChange", "CheckStream", "RecordChange", "RecordEvents", "Recording", "RefuseLimited", "Renew", "WithAllRows", "WithAllRowsOf", // for topics and groups
 		"EraseTopicFromEvents", "NewReceipt", "ReferToWriter", "WithReceipt", // for purges
-		"Authorize", "AuthorizeCursor", "AuthorizePrefixCursor", "AuthorizeStream", "Rights", "Account", "AdmitRead", "AdmitProduce",
+		"Authorize", "AuthorizeCursor", "AuthorizePrefixCursor", "AuthorizeStream", "Rights", "RightsForLag", "Account", "AdmitRead", "AdmitProduce",
 		"Allow", "AllowIdempotence", "AllowUsers", "Grant", "IsPrincipal", "RequireACL", "RulesChanged",
 		"CheckChainLosses", "Deliver", "DeliverToWriter", "Forwards", "Incomplete", "NoteUnreachable", "Origin", "Outdated", "Owner", "ShardOrigin", "StoppedAtTransaction",
 	}

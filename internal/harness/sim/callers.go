@@ -75,6 +75,7 @@ func (c *httpClient) send(method, path, body string, header http.Header) (r repl
 	}
 	req.Header = header
 	unpublished, began := c.p.sim.check.watchUnpublished(), time.Now()
+	checkDeleted := c.p.sim.check.beginRequest(c.p.name)
 	resp, err := transport{c.p}.RoundTrip(req)
 	if err != nil {
 		return r
@@ -92,6 +93,7 @@ func (c *httpClient) send(method, path, body string, header http.Header) (r repl
 		c.p.sim.check.violated(ruleResponse, "%s: %s %s: %v", c.p.name, method, target, err)
 	}
 	c.p.sim.check.received(c, r.lines, began, unpublished)
+	checkDeleted(r.lines)
 	if interrupted && r.end.Code == "fine" {
 		r.end.Code = codeNoResponse
 	}

@@ -50,6 +50,7 @@
 //	                 callers.go their clients; checkcallers.go the rules for those
 //	deletes.go       their clients that delete a stream during conditional appends
 //	prefixmember.go  the members of a prefix cursor; checkprefix.go their rule
+//	checkdeletedreads.go  no response has a row that was deleted before its request
 //	idle.go          the client that appends just as a stream expires; I16
 //	erasures.go      the clients that erase rows; checkerasures.go I17
 //	topics.go        writers that serve topics and a group; topicclient.go their requests as steps

@@ -27,6 +27,9 @@ func prefixPlants() []Plant {
 		{Name: "prefix cursor: a delete leaves no mark", Rules: rules, tune: withPrefixMembers(frequentDeletes), plant: func(cfg *Config) {
 			cfg.Hooks.Above = editsPrefixCursors(func(p *streamops.ChainProgress) { p.Deleted = 0 })
 		}},
+		{Name: "prefix cursor: queued rows outlive their delete", Rules: []Rule{ruleDeletedRead}, tune: withPrefixMembers(frequentDeletes), plant: func(cfg *Config) {
+			cfg.Hooks.Above = func(_ string, c catalog.Catalog) catalog.Catalog { return trustsQueues{c} }
+		}},
 	}
 }
 
@@ -64,6 +67,16 @@ func (c prefixCursorEditor) UpdateState(ctx context.Context, changes ...catalog.
 		changes[0].Value, _ = json.Marshal(&cursor) // it was just decoded
 	}
 	return c.Catalog.UpdateState(ctx, changes...)
+}
+
+// trustsQueues shows no delete to the check of a batch.
+type trustsQueues struct{ catalog.Catalog }
+
+func (c trustsQueues) FindStreams(ctx context.Context, names []string) ([]catalog.Stream, error) {
+	if calledFrom("(*Broker).anyDeleted") {
+		return nil, nil
+	}
+	return c.Catalog.FindStreams(ctx, names)
 }
 
 type hidesBusyMembers struct{ catalog.Catalog }
