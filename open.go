@@ -179,7 +179,7 @@ func (db *DB) open(ctx context.Context, o Options) error {
 	routes := httpapi.Handler(httpapi.Deps{Broker: db.broker, Logger: o.Logger})
 	db.client, err = client.New(client.Config{
 		URL: "http://" + embeddedHost, HTTP: &http.Client{Transport: db.transportTo(routes)}, Encoding: client.Identity, Patience: db.index.patience(),
-		OnOpenTransaction: db.warnings.openTransaction, OnNoSeverity: db.warnings.noSeverity,
+		OnOpenTransaction: db.warnings.openTransaction, OnNoSeverity: db.warnings.noSeverity, OnUncertain: db.warnings.uncertain,
 	})
 	if err != nil {
 		return err

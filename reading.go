@@ -45,10 +45,10 @@ func (r *reading) attempt(ctx context.Context, s *broker.Session) error {
 	var last segment.Token
 	defer func() { r.resumeAfter(last) }()
 	if r.filter != nil {
-		defer r.warnNoSeverity()
+		defer r.warnOmissions()
 		r.rest.Filter = &broker.Filter{NewMatch: r.filter.NewMatch, Passed: func(omitted segment.Token) {
 			last = omitted
-			r.warnNoSeverity()
+			r.warnOmissions()
 		}}
 	}
 	for row, err := range r.rows(ctx, s) {
@@ -81,9 +81,12 @@ func (r *reading) attempt(ctx context.Context, s *broker.Session) error {
 	return nil
 }
 
-func (r *reading) warnNoSeverity() {
+func (r *reading) warnOmissions() {
 	if r.filter.NoSeverity() {
 		r.db.warnings.noSeverity(r.op())
+	}
+	if r.filter.Uncertain() {
+		r.db.warnings.uncertain(r.op())
 	}
 }
 
@@ -100,7 +103,7 @@ func (r *reading) rows(ctx context.Context, s *broker.Session) iter.Seq2[broker.
 		return rows
 	}
 	return s.FollowRows(ctx, r.stream, *r.rest, func(start broker.Start) {
-		r.warnNoSeverity()
+		r.warnOmissions()
 		if at := start.Resume; at != nil {
 			r.rest.From, r.rest.Start, r.rest.FromEnd = at.From, at.Start, false
 		}

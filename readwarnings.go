@@ -5,12 +5,12 @@ import (
 	"sync/atomic"
 )
 
-// readWarnings logs that a read stopped at an open transaction, or omitted rows without a severity.
+// readWarnings logs that a read stopped at an open transaction, or that a filter omitted rows that it could not judge.
 // It does not repeat itself for a program that polls.
 type readWarnings struct {
 	log *slog.Logger // may be nil
 
-	warnedOpen, warnedNoSeverity atomic.Bool
+	warnedOpen, warnedNoSeverity, warnedUncertain atomic.Bool
 }
 
 func (w *readWarnings) openTransaction(op string) {
@@ -22,5 +22,11 @@ func (w *readWarnings) openTransaction(op string) {
 func (w *readWarnings) noSeverity(op string) {
 	if w.log != nil && !w.warnedNoSeverity.Swap(true) {
 		w.log.Warn("the severity filter omitted rows that have no severity or are not OTLP log records", "op", op)
+	}
+}
+
+func (w *readWarnings) uncertain(op string) {
+	if w.log != nil && !w.warnedUncertain.Swap(true) {
+		w.log.Warn("the where filter omitted rows that may match", "op", op)
 	}
 }

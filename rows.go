@@ -130,9 +130,9 @@ func (db *DB) Rows(ctx context.Context, stream string, o ReadOptions) iter.Seq2[
 			yield(Row{}, op.failed(err, false))
 			return
 		}
-		filter, err := rowformat.NewFilter(o.Contains, o.Severity)
+		filter, err := rowformat.NewFilter(rowformat.FilterOptions{Contains: o.Contains, Severity: o.Severity, Where: o.Where, All: o.All, Any: o.Any})
 		if err != nil {
-			yield(Row{}, op.failed(fmt.Errorf("%w: Contains or Severity: %w", client.ErrInvalid, err), false))
+			yield(Row{}, op.failed(fmt.Errorf("%w: %w", client.ErrInvalid, err), false))
 			return
 		}
 		r := &reading{db: db, stream: stream, options: o, filter: filter, yield: yield}

@@ -93,6 +93,8 @@ type Config struct {
 	// OnNoSeverity is called when ReadOptions.Severity has omitted rows that have no severity, or are not
 	// OTLP log records. op names the call. It must not block. The first such read is also logged as a warning.
 	OnNoSeverity func(op string)
+	// OnUncertain is like OnNoSeverity, for the rows that ReadOptions.Where has omitted although they may match.
+	OnUncertain func(op string)
 	// Logger gets each attempt that failed, at level debug. Lost rows, and the first read that stops
 	// at an open transaction, are warnings. Default: none.
 	Logger *slog.Logger
@@ -116,6 +118,7 @@ type Client struct {
 	reached          atomic.Bool
 	warnedOpen       atomic.Bool
 	warnedNoSeverity atomic.Bool
+	warnedUncertain  atomic.Bool
 
 	deployment atomic.Pointer[string] // as a configured server last named it
 	forwarding forwarding

@@ -3,11 +3,13 @@ package client
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
+	"slices"
 	"strings"
 )
 
-// setFilter adds Contains and Severity to a query.
+// setFilter adds Contains, Severity and Where to a query.
 func (o *ReadOptions) setFilter(query url.Values) {
 	if o.Contains != "" {
 		query.Set("contains", o.Contains)
@@ -15,16 +17,52 @@ func (o *ReadOptions) setFilter(query url.Values) {
 	if o.Severity != "" {
 		query.Set("severity", o.Severity)
 	}
+	for _, path := range slices.Sorted(maps.Keys(o.Where)) {
+		for _, value := range o.Where[path] {
+			query.Add("where", path+"="+value)
+		}
+	}
+	if o.All {
+		query.Set("all", "true")
+	}
+	if o.Any {
+		query.Set("any", "true")
+	}
+}
+
+// checkWhere refuses what a query would lose or change.
+func (o *ReadOptions) checkWhere() error {
+	for path, values := range o.Where {
+		if len(values) == 0 || strings.Contains(path, "=") {
+			return fmt.Errorf("%w: each path of Where needs a value, and cannot have an equals sign", ErrConfig)
+		}
+	}
+	return nil
 }
 
 // explainFilter adds the next step if a server has refused a filter. None ignores an unknown parameter.
 func (o *ReadOptions) explainFilter(err error) error {
 	p, refused := errors.AsType[*Problem](err)
-	filtered := o.Contains != "" || o.Severity != ""
+	filtered := o.Contains != "" || o.Severity != "" || len(o.Where) > 0
 	if refused && filtered && strings.Contains(p.Detail, "no such parameter") {
 		return fmt.Errorf("the server is too old to filter rows; upgrade it, or read without the filter: %w", err)
 	}
 	return err
+}
+
+// reportOmissions reports what a response's filter has omitted although it may be wanted.
+func (c *Client) reportOmissions(q *call, in *lines) {
+	c.reportNoSeverity(q, in)
+	if !in.uncertain || in.reportedUncertain {
+		return
+	}
+	in.reportedUncertain = true
+	if !c.warnedUncertain.Swap(true) {
+		c.log.Warn("the where filter omitted rows that may match", "op", q.op)
+	}
+	if c.cfg.OnUncertain != nil {
+		c.cfg.OnUncertain(q.op)
+	}
 }
 
 // reportNoSeverity reports once per response that its filter has omitted rows without a severity.

@@ -62,6 +62,7 @@ type lines struct {
 	open   bool // the end marker reported an open Kafka transaction
 
 	noSeverity, reportedNoSeverity bool // see Client.reportNoSeverity
+	uncertain, reportedUncertain   bool // see Client.reportOmissions
 
 	batchEnd batchEnd // the last such line
 
@@ -73,6 +74,7 @@ type lines struct {
 func newLines(a *answer, silence time.Duration) *lines {
 	l := &lines{in: bufio.NewReaderSize(a.lines, readRoom), a: a, silent: silence}
 	l.noSeverity = a.header.Get("Strandline-No-Severity") == "true"
+	l.uncertain = a.header.Get("Strandline-Uncertain") == "true"
 	e, err1 := strconv.ParseUint(a.header.Get(epochHeader), 10, 32)
 	t, err2 := strconv.ParseUint(a.header.Get(termHeader), 10, 64)
 	if err1 == nil && err2 == nil {
@@ -106,6 +108,7 @@ type wireLine struct {
 	End        bool            `json:"end"`
 	Open       bool            `json:"open_transaction"`
 	NoSeverity bool            `json:"no_severity"`
+	Uncertain  bool            `json:"uncertain"`
 	wireKafka
 	batchEnd
 }
@@ -158,6 +161,7 @@ func (l *lines) decode(text []byte) (Row, error) {
 		return Row{}, fmt.Errorf("%w: %s: invalid JSON line: %.100q", ErrAnswer, l.a.server, text)
 	}
 	l.noSeverity = l.noSeverity || w.NoSeverity
+	l.uncertain = l.uncertain || w.Uncertain
 	if w.End {
 		l.open = w.Open
 		_, _ = l.in.Peek(1) // reading the end of the body lets the connection be reused

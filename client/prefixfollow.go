@@ -63,7 +63,7 @@ func (r *reading) deliverBatches(a *answer) error {
 		if err != nil {
 			return err
 		}
-		r.reportNoSeverity(&r.q, in)
+		r.reportOmissions(&r.q, in)
 		r.moved = true
 		r.q.query.Del("tail")
 		r.q.query.Set("after", in.batchEnd.Position)

@@ -13,7 +13,7 @@ import (
 )
 
 // PrefixRows yields the rows of all streams whose name starts with prefix, each stream in order. Of
-// the options it takes Since, Until, Limit, Contains, Severity and Published, and then ends with ErrCut if a response is interrupted.
+// the options it takes Since, Until, Limit, the filters and Published, and then ends with ErrCut if a response is interrupted.
 //
 // It also takes Follow, Tail and From "now" instead of Until and Published, and then resumes by itself.
 // A follow omits rows that are deleted before it reaches them; ConsumePrefix reports those.
@@ -65,7 +65,7 @@ func (c *Client) readOnce(ctx context.Context, q *call, yield func(Row, error) b
 	defer a.close()
 	in := newLines(a, 0)
 	defer c.reportOpenTransaction(q, in)
-	defer c.reportNoSeverity(q, in)
+	defer c.reportOmissions(q, in)
 	for {
 		switch row, err := in.next(); {
 		case errors.Is(err, errEnd):

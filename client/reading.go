@@ -226,7 +226,7 @@ func (r *reading) deliver(ctx context.Context, a *answer) error {
 	defer r.reportOpenTransaction(&r.q, in)
 	for {
 		row, err := in.next()
-		r.reportNoSeverity(&r.q, in)
+		r.reportOmissions(&r.q, in)
 		if errors.Is(err, errEnd) {
 			return nil
 		}

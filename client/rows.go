@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
@@ -64,6 +65,11 @@ type ReadOptions struct {
 	// Severity selects the OTLP log records at this level or above: "trace", "debug", "info", "warn", "error",
 	// "fatal", or a number from 1 to 24. Rows without one are omitted; see Config.OnNoSeverity.
 	Severity string
+	// Where selects the rows whose field at a dotted path has any of its values, as EraseRequest.Where does.
+	// Rows that only may match, such as those that are not JSON, are omitted; see Config.OnUncertain.
+	Where map[string][]string
+	// Several paths of Where need All, if a row must match each, or Any.
+	All, Any bool
 	// Tail starts at the last Tail rows that the other options select; Limit counts from there.
 	// It applies to streams only.
 	Tail int
@@ -195,13 +201,13 @@ func (o *ReadOptions) Validate() error {
 	case o.Limit < 0:
 		return fmt.Errorf("%w: Limit %d", ErrConfig, o.Limit)
 	}
-	return nil
+	return o.checkWhere()
 }
 
 func cloned(v url.Values) url.Values {
 	out := make(url.Values, len(v))
-	for name := range v {
-		out.Set(name, v.Get(name))
+	for name, values := range v {
+		out[name] = slices.Clone(values)
 	}
 	return out
 }

@@ -36,8 +36,8 @@ func (a *rowCommands) catCommand() *cobra.Command {
 			"cat exits 2 and names the positions to choose from.\n\n" +
 			"--ndjson prints each row's token, and --after resumes after it, also across a reshard. --offset starts a partition at a Kafka offset, " +
 			"or at the next record if compaction removed that one. Both exit 1 if the next rows were deleted.\n\n" +
-			"--since and --until filter by row timestamp; timestamps need not be in order. --contains and --severity filter by content, " +
-			"on the server if there is one. --severity omits rows without a severity, and warns about them. --limit and --tail count the rows that match, " +
+			"--since and --until filter by row timestamp; timestamps need not be in order. --contains, --where and --severity filter by content, " +
+			"on the server if there is one. --severity omits rows without a severity, --where omits those that only may match, and both warn about them. --limit and --tail count the rows that match, " +
 			"and --from now starts after the last row. --follow continues across restarts and takeovers. " +
 			"Without the owner it polls the catalog every second, or every 100 ms for mirrored rows.\n\n" +
 			"--prefix reads many streams, each in order, and starts each line with the stream and a tab. " +
@@ -169,6 +169,9 @@ func (a *rowCommands) printRows(doing string, r *readFlags, rows iter.Seq2[broke
 	defer func() {
 		if r.filter.NoSeverity() {
 			a.warnNoSeverity()
+		}
+		if r.filter.Uncertain() {
+			a.warnUncertain()
 		}
 	}()
 	out := r.printer(a)

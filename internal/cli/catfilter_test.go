@@ -44,6 +44,8 @@ func TestFiltersOnEveryRoute(t *testing.T) {
 	cli(t, "", "topics", "create", "orders", "--server", a.url).want(t, exitOK)
 	const keyed = `{"key":"Alice","payload":"order-1;"}` + "\n" + `{"key":"bob","payload":"order-2;"}`
 	cli(t, keyed, "append", "topics/orders/0", "--format", "envelope", "--server", a.url).want(t, exitOK)
+	const people = `{"t":"a","u":42,"n":"json-1;"}` + "\n" + `{"t":"a","u":7,"n":"json-2;"}` + "\n" + `{"t":"b","u":"42","n":"json-3;"}`
+	cli(t, people, "append", "json", "--server", a.url).want(t, exitOK)
 
 	const failures = "web-400;web-800;web-1200;web-10;web-20;"
 	for _, route := range [][]string{{"--server", a.url}, {"--server", b.url}, tier[:len(tier)-2]} {
@@ -62,6 +64,11 @@ func TestFiltersOnEveryRoute(t *testing.T) {
 			"cat --prefix w --severity error --limit 2":                  "web-400;web-800;",
 			"tail --prefix w -n 3 --severity error":                      "web-1200;web-10;web-20;",
 			"tail -f --prefix w -n 4 --limit 2 --contains timeout":       "web-800;web-1200;",
+			"cat json --where u=42":                                      "json-1;json-3;",
+			"cat json --where u=42 --where u=7 --contains n-2":           "json-2;",
+			"cat --prefix j --where u=42 --where t=a --all":              "json-1;",
+			"tail -f json -n 2 --limit 2 --where u=7 --where t=b --any":  "json-2;json-3;",
+			"tail -f --prefix j -n 1 --limit 1 --where t=a":              "json-2;",
 			"cat topics/orders/0 --contains alice":                       "order-1;",
 			"tail -f --prefix topics/ -n 1 --limit 1 --contains ALICE":   "order-1;",
 			"cat -f topics/orders/0 --limit 1 --contains bob":            "order-2;",
@@ -77,10 +84,16 @@ func TestFiltersOnEveryRoute(t *testing.T) {
 			if r.code != exitOK || r.out != "" || strings.Count(r.err, "--severity") != 1 {
 				t.Errorf("%s %v: exit %d, %q; %s", args, route, r.code, r.out, r.err)
 			}
+			r = cli(t, "", slices.Concat(strings.Fields(args), route, []string{"--where", "u=42"})...)
+			if r.code != exitOK || r.out != "" || strings.Count(r.err, "--where") != 1 {
+				t.Errorf("%s %v: exit %d, %q; %s", args, route, r.code, r.out, r.err)
+			}
 		}
 		cli(t, "", with(route, "cat", "--prefix", "", "--format", "logs")...).want(t, exitOK, "text\ttext-2; \\x00\n", "web\t20", "Z ERROR web web-400; TimeOut\n")
 		cli(t, "", with(route, "cat", "web", "--severity", "loud")...).want(t, exitUsage, "--severity")
 		cli(t, "", with(route, "cat", "web", "--contains", "")...).want(t, exitUsage, "--contains")
+		cli(t, "", with(route, "cat", "json", "--where", "u!=7")...).want(t, exitUsage, "--where")
+		cli(t, "", with(route, "cat", "json", "--where", "u=7", "--where", "t=a")...).want(t, exitUsage, "--all", "--any")
 	}
 
 	for target, want := range map[string]string{
@@ -89,6 +102,7 @@ func TestFiltersOnEveryRoute(t *testing.T) {
 		"/v1/streams/web/rows?contains=timeout&format=logs&follow=true&limit=5": failures,
 		"/v1/streams/web/rows?format=logs&follow=true&limit=1":                  "web-1;",
 		"/v1/rows?prefix=w&severity=17&format=logs&follow=true&limit=5":         failures,
+		"/v1/streams/json/rows?where=u=42&where=t=b&all=true&paged=true":        "json-3;",
 		"/v1/rows?prefix=te&contains=timeout":                                   "text-1;",
 	} {
 		if got := bodiesIn(string(fetchOK(t, http.MethodGet, b.url+target, "", ""))); got != want {
@@ -133,6 +147,7 @@ func TestFilterWithoutMatchesAdvances(t *testing.T) {
 	}
 	firstLineWith(t, up.url+follow+"a&severity=info", ndjson, "position")
 	firstLineWith(t, up.url+"/v1/streams/s/rows?follow=true&severity=info", ndjson, `"no_severity":true`)
+	firstLineWith(t, up.url+"/v1/streams/s/rows?follow=true&where=u=1", ndjson, `"uncertain":true`)
 	firstLineWith(t, up.url+"/v1/rows?prefix=s&follow=true&severity=info", ndjson, `"no_severity":true`)
 
 	cli(t, "d\nx\n", "append", "s", "--ack", "shared", "--server", up.url).want(t, exitOK)

@@ -108,7 +108,7 @@ func (r *readFlags) check(a *rowCommands, cmd *cobra.Command) (err error) {
 	if !f.Changed("format") && (r.ndjson || a.json) {
 		r.format = rowformat.Envelope
 	}
-	return r.checkFilter(f)
+	return r.checkFilter(f, func(flag string) bool { return a.typed(cmd, flag) })
 }
 
 func (r *readFlags) printer(a *rowCommands) *rowPrinter {
@@ -247,7 +247,8 @@ func (r *readFlags) exposed(ctx context.Context, t *tier, rows iter.Seq2[broker.
 
 func (a *rowCommands) copyRows(c *client.Client, r *readFlags, rows rowSource) error {
 	o := client.ReadOptions{Follow: r.follow, Owner: r.owner, Published: r.published, Since: r.since, Until: r.until, Limit: r.limit, Tail: r.tail}
-	o.Contains, o.Severity = r.contains, r.severity
+	o.Contains, o.Severity = r.conditions.Contains, r.conditions.Severity
+	o.Where, o.All, o.Any = r.conditions.Where, r.conditions.All, r.conditions.Any
 	o.From, o.After, o.Offset, o.To = r.start(), r.after, r.offset.value, r.to
 	if err := firstOf(checkPosition("--from", o.From), checkPosition("--to", o.To)); err != nil {
 		return err

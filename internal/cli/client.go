@@ -58,6 +58,7 @@ func (a *app) clientConfig(caller *callerFlags) (client.Config, error) {
 		},
 		PartitionTxn:      httpapi.ExplicitTxn,
 		OnNoSeverity:      func(string) { a.warnNoSeverity() },
+		OnUncertain:       func(string) { a.warnUncertain() },
 		OnOpenTransaction: func(string) { a.warnIncomplete(errStoppedAtTransaction) },
 	}, nil
 }

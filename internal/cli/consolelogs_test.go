@@ -72,6 +72,11 @@ func TestConsoleShowsAndFiltersLogs(t *testing.T) {
 	seeLines("FATALweb last timeout", "FATALweb other", slow, failed)
 	tab.Open(up.url + "/#stream?name=web&severity=fatal&contains=other")
 	seeLines("FATALweb other")
+	tab.Submit("filter", "")
+	tab.Submit("where", "body=last timeout")
+	seeLines("FATALweb last timeout")
+	tab.Submit("where", "body=Other")
+	tab.See("No rows with the field", "only may match")
 
 	// The Collector's Kafka exporter puts many records into one.
 	cli(t, "", "topics", "create", "logs", "--partitions", "1", "--server", up.url).want(t, exitOK)
@@ -86,4 +91,9 @@ func TestConsoleShowsAndFiltersLogs(t *testing.T) {
 	tab.See("Searched the whole topic. 1 of 2 records matched")
 	tab.Until(`document.querySelector(".row").open = true`)
 	tab.See("ERROR web two")
+	tab.Open(up.url + "/#topic?name=logs")
+	seeLines("INFOweb three", "INFO2 recordsweb one")
+	tab.Submit("where", "body=three")
+	tab.See("1 of 2 records matched")
+	seeLines("INFOweb three")
 }

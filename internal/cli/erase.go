@@ -22,6 +22,7 @@ func (a *deleteCommands) eraseCommand() *cobra.Command {
 	var f eraseFlags
 	var b backendFlags
 	var at clientFlags
+	var registry registryFlag
 	cmd := &cobra.Command{
 		Use:   "erase {--stream STREAM | --prefix PREFIX | --topic TOPIC} MATCH...",
 		Short: "Permanently delete the rows that match a field, text, key or position",
@@ -45,10 +46,14 @@ func (a *deleteCommands) eraseCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if r.schemas, err = registry.open(); err != nil {
+				return err
+			}
 			return a.erase(cmd.Context(), target{backend: &b, at: &at}, r, f.yes)
 		},
 	}
 	f.register(cmd.Flags())
+	cmd.Flags().Var(&registry, "schema-registry", registryHelp)
 	b.register(cmd.Flags())
 	at.register(cmd.Flags(), "", askServer)
 	return cmd
@@ -110,7 +115,7 @@ func (a *deleteCommands) runErasure(ctx context.Context, tg target, r *eraseRequ
 	err := a.runDeletion(ctx, tg, node.ModeWrite, deletion{
 		prefix: r.Prefix, allStreams: r.AllStreams,
 		here: func(s *broker.Session, _ []catalog.Topology) error {
-			return withResult(httpapi.Erase(ctx, s, r.EraseRequest, nil))
+			return withResult(httpapi.Erase(ctx, s, r.EraseRequest, decodersOf(r.schemas)))
 		},
 		atServer: func(c *client.Client) error { return withResult(c.Erase(ctx, r.EraseRequest)) },
 	})

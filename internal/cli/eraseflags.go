@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/kafka/schemas"
+	"github.com/strandline/strandline/internal/rowformat"
 )
 
 // eraseFlags are the flags of erase. No error quotes one of their values.
@@ -104,6 +106,7 @@ type eraseRequest struct {
 	client.EraseRequest
 	sources  map[listName][]valueSource
 	showRows bool
+	schemas  *schemas.Registry // may be nil
 }
 
 // listName is the List and Path of a client.RefusedValue.
@@ -195,17 +198,8 @@ func (v *valueReader) list(flag string, name listName, typed, files []string) ([
 }
 
 func (v *valueReader) readWhere() (err error) {
-	v.Where = map[string][]string{}
-	for _, text := range v.given["where"] {
-		path, value, _ := strings.Cut(text, "=")
-		if path == "" || value == "" {
-			return usage("--where takes PATH=VALUE, such as customer.id=42, and neither can be empty")
-		}
-		// Any of these would match nothing, which looks like a completed erasure.
-		if strings.TrimSpace(path) != path || strings.HasPrefix(path, ".") || strings.HasPrefix(path, "$.") || strings.ContainsAny(path[len(path)-1:], "!<>~") {
-			return usage("--where tests only equality, of a plain dotted path; write it like customer.id=42")
-		}
-		v.Where[path] = append(v.Where[path], value)
+	if v.Where, err = rowformat.ParseWhere(v.given["where"]); err != nil {
+		return usage("--where %w", err)
 	}
 	files := map[string][]string{}
 	for _, text := range v.given["where-file"] {

@@ -51,6 +51,7 @@ func examples() map[string][]string {
 			"strandline cat topics/orders/0 --offset 4000 --limit 100",
 			"strandline cat orders --since 7d --until 1d --limit 100",
 			"strandline cat logs/web --format logs --since 1h --severity error",
+			"strandline cat orders --where customer.id=42",
 			"strandline cat --prefix logs/ --contains timeout",
 			"strandline cat orders --no-catalog",
 			"strandline cat orders --since 10m --follow --server http://127.0.0.1:8420",

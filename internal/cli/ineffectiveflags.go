@@ -74,7 +74,7 @@ func (r *flagReview) ignoredWithout(other string, flags ...string) {
 func (r *flagReview) checkTarget() {
 	target := r.refusingIf(!readOnly(r.cmd))
 	target.ignoredWith("server", "store", "catalog", "catalog-schema")
-	r.ignoredWith("server", "catalog-max-conns", "object-cache-instances")
+	r.ignoredWith("server", "catalog-max-conns", "object-cache-instances", "schema-registry")
 	sqlite := !r.on("catalog") || strings.HasPrefix(r.value("catalog"), "sqlite:")
 	r.ignoredIf(sqlite && !r.on("server"), "without a PostgreSQL catalog", "catalog-max-conns")
 	if !r.on("dir") || r.app.flagOverriding(r.cmd, filepath.Join(r.value("dir"), "bucket")) != "" {

@@ -56,7 +56,7 @@ func (l *listenFlags) register(f *pflag.FlagSet, address string) {
 	f.StringVar(&l.http, "http", address, help)
 	f.BoolVar(&l.remote, "allow-remote", false, "allow a non-loopback address without authentication or TLS, for use behind a proxy that provides them")
 	f.StringSliceVar(&l.origins, "cors-origin", nil, "let pages from these comma-separated origins call the API, such as https://app.example.com")
-	f.Var(&l.registry, "schema-registry", "URL of the schema registry with which the console decodes Kafka records; it may have USER:PASSWORD@ and ?ca=FILE")
+	f.Var(&l.registry, "schema-registry", registryHelp)
 	f.DurationVar(&l.drainDelay, "drain-delay", 0, "how long /readyz fails before the listener closes on shutdown, so load balancers can react, 0 to 5m")
 	f.DurationVar(&l.shutdown, "shutdown-timeout", defaultShutdown, "time limit for graceful shutdown, 1ms to 1h")
 	f.Var(&l.memory, memoryLimitFlag, "memory available to this process, from which its buffers are sized (default: from GOMEMLIMIT or the container's limit)")
@@ -187,7 +187,7 @@ func (s *surroundings) handler(d httpapi.Deps) http.Handler {
 	d.Guard, d.Wrap, d.Metrics, d.Logs, d.LogsForm = s.guard, s.wrap, s.metrics, s.logs, otlp.InForm
 	d.Origins, d.ConvertOTLP = s.origins, otlpconvert.JSON
 	d.Export = exportsource.Serve
-	d.NewDecoder = func(onlyTopic string) httpapi.SchemaDecoder { return schemas.NewDecoder(s.schemas, onlyTopic) }
+	d.NewDecoder = decodersOf(s.schemas)
 	return s.access.withProfiles(httpapi.Handler(d))
 }
 

@@ -41,6 +41,7 @@ type app struct {
 	warnedOverQuota  atomic.Bool
 	warnedIncomplete atomic.Bool
 	warnedNoSeverity atomic.Bool
+	warnedUncertain  atomic.Bool
 	hint             *topicHint // may be nil
 
 	// asOf is the moment of a read without the catalog, or empty.

@@ -21,7 +21,7 @@ func (a *rowCommands) scanCommand() *cobra.Command {
 		Short: "Print the rows of all streams in a shard, in order",
 		Long: "Prints one row per line: the stream, a tab and the payload. " + whereRowsComeFrom + "\n\n" + withoutCatalogHelp + "\n\n" +
 			"A position is a sequence number or a token. --from with a token exits 1 if the log diverged after a takeover, and prints" +
-			" where to resume. --since and --until filter by row timestamp, and --contains and --severity by content. --follow ends when the epoch closes.\n\n" +
+			" where to resume. --since and --until filter by row timestamp, and --contains, --where and --severity by content. --follow ends when the epoch closes.\n\n" +
 			"A scan reads one epoch. It needs --epoch while an earlier one has live rows.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {

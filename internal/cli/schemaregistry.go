@@ -4,9 +4,17 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/kafka/schemas"
 	"github.com/strandline/strandline/internal/server/settings"
 )
+
+const registryHelp = "URL of the schema registry that decodes Kafka records for searches, erasures and the console; it may have USER:PASSWORD@ and ?ca=FILE"
+
+// decodersOf takes a registry that may be nil.
+func decodersOf(registry *schemas.Registry) func(onlyTopic string) httpapi.SchemaDecoder {
+	return func(onlyTopic string) httpapi.SchemaDecoder { return schemas.NewDecoder(registry, onlyTopic) }
+}
 
 // registryFlag is the URL of --schema-registry.
 type registryFlag string

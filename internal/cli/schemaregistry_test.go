@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -72,6 +73,9 @@ func TestDecodedReadsKeepToTheTokensLimits(t *testing.T) {
 		{"team", "", "9007199254740993", "hidden"},
 		{"team", "follow=true&limit=3", "9007199254740993", "hidden"},
 		{"team", "contains=hidden&paged=true", `"undecoded":3`, "payload"},
+		{"all", "where=hidden=true", "payload_schema", "note"},
+		{"team", "where=id=9007199254740993&follow=true&limit=1", "note", "hidden"},
+		{"team", "where=hidden=true&paged=true", `"uncertain":true`, "payload"},
 		{"other", "contains=id", "forbidden", "searched"},
 	} {
 		for _, server := range []string{a.url, b.url} { // one of them forwards
@@ -83,6 +87,20 @@ func TestDecodedReadsKeepToTheTokensLimits(t *testing.T) {
 	}
 	if strings.Contains(fmt.Sprint(a.errs, b.errs), registryPassword) {
 		t.Error("a log has the password")
+	}
+}
+
+func TestEraseDecodesWithTheRegistry(t *testing.T) {
+	t.Parallel()
+	registry, dir := startSchemaRegistry(t), t.TempDir()
+	up := startUp(t, dir, "--kafka", "127.0.0.1:0", "--schema-registry", registry)
+	cli(t, "", "topics", "create", "orders", "--server", up.url).want(t, exitOK)
+	cli(t, framedRecords(), "append", "topics/orders/0", "--format", "envelope", "--ack", "shared", "--server", up.url).want(t, exitOK)
+	erase := []string{"erase", "--topic", "orders", "--dry-run", "--json"}
+	for _, route := range [][]string{{"--server", up.url}, {"--dir", dir, "--schema-registry", registry}} {
+		for _, match := range [][]string{{"--where", "id=9007199254740993"}, {"--contains", "9007199254740993"}} {
+			cli(t, "", slices.Concat(erase, route, match)...).want(t, exitDamage, `"streams": 1,`, `"unchecked": 1,`)
+		}
 	}
 }
 

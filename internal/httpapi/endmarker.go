@@ -20,6 +20,7 @@ type endMarker struct {
 	End        bool            `json:"end"`
 	Open       bool            `json:"open_transaction,omitempty"`
 	NoSeverity bool            `json:"no_severity,omitempty"`
+	Uncertain  bool            `json:"uncertain,omitempty"`
 	Searched   *searchProgress `json:"searched,omitempty"`
 }
 

@@ -17,6 +17,11 @@ import (
 type followedTo struct {
 	Position   string `json:"position"`
 	NoSeverity bool   `json:"no_severity,omitempty"`
+	Uncertain  bool   `json:"uncertain,omitempty"`
+}
+
+func newFollowedTo(position string, filter *rowformat.Filter) followedTo {
+	return followedTo{Position: position, NoSeverity: filter.NoSeverity(), Uncertain: filter.Uncertain()}
 }
 
 func (followedTo) endsBatch() {}
@@ -55,7 +60,7 @@ func prefixFollowOf(r *http.Request, epoch segment.Epoch) (q broker.PrefixFollow
 		return q, b, err
 	}
 	if b.From != (segment.Pos{}) || query.Has("shard") || !b.Until.IsZero() || b.Published || !canFollow(b.format) {
-		return q, b, fmt.Errorf("%w: with follow, tail or after, a read by prefix takes only since, limit, contains, severity, format=logs and from=now", broker.ErrInvalid)
+		return q, b, fmt.Errorf("%w: with follow, tail or after, a read by prefix takes only since, limit, contains, severity, where, format=logs and from=now", broker.ErrInvalid)
 	}
 	q.Since, q.Limit, q.Follow, q.FromEnd, q.Tail = b.Since, b.Limit, b.follow, b.FromEnd, b.Tail
 	q.Filter = b.Filter
@@ -73,13 +78,14 @@ func (s *server) followPrefix(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	noteAssumedUTC(w, b.assumedUTC)
+	s.decodeFields(r, session, b.filter)
 	if r.Method == http.MethodHead {
 		q.Follow, q.Limit = false, 1
 	}
 	if b.format == rowformat.Logs {
 		s.followAdmitted(w, r, &bounds{format: b.format, manyStreams: true}, func(out broker.Sink) error {
 			return session.FollowPrefix(r.Context(), q, func(rows [][]broker.Row, _ string) error {
-				markNoSeverity(w, b.filter)
+				markOmissions(w, b.filter)
 				return sendBatch(out, rows)
 			})
 		})
@@ -95,7 +101,7 @@ func (s *server) followPrefix(w http.ResponseWriter, r *http.Request) error {
 			w.Header().Set("Cache-Control", "no-store")
 			w.Header().Set("X-Accel-Buffering", "no")
 		}
-		if err := out.writeBatch(rows, followedTo{position, b.filter.NoSeverity()}); err != nil {
+		if err := out.writeBatch(rows, newFollowedTo(position, b.filter)); err != nil {
 			return err
 		}
 		return cmp.Or(out.write(), out.control.Flush())

@@ -121,6 +121,9 @@ paths:
           schema: {type: boolean}
         - $ref: "#/components/parameters/contains"
         - $ref: "#/components/parameters/severity"
+        - $ref: "#/components/parameters/where"
+        - $ref: "#/components/parameters/all"
+        - $ref: "#/components/parameters/any"
         - $ref: "#/components/parameters/readFormat"
         - $ref: "#/components/parameters/rowLimit"
         - $ref: "#/components/parameters/follow"
@@ -148,6 +151,9 @@ paths:
         - $ref: "#/components/parameters/until"
         - $ref: "#/components/parameters/contains"
         - $ref: "#/components/parameters/severity"
+        - $ref: "#/components/parameters/where"
+        - $ref: "#/components/parameters/all"
+        - $ref: "#/components/parameters/any"
         - $ref: "#/components/parameters/readFormat"
         - $ref: "#/components/parameters/rowLimit"
         - $ref: "#/components/parameters/published"
@@ -1145,6 +1151,9 @@ paths:
         - $ref: "#/components/parameters/until"
         - $ref: "#/components/parameters/contains"
         - $ref: "#/components/parameters/severity"
+        - $ref: "#/components/parameters/where"
+        - $ref: "#/components/parameters/all"
+        - $ref: "#/components/parameters/any"
         - $ref: "#/components/parameters/readFormat"
         - $ref: "#/components/parameters/rowLimit"
         - $ref: "#/components/parameters/follow"
@@ -1623,6 +1632,22 @@ components:
       in: query
       description: Return only OTLP log records at this level or above, which is trace, debug, info, warn, error, fatal or a number from 1 to 24. Otherwise like contains.
       schema: {type: string, minLength: 1}
+    where:
+      name: where
+      in: query
+      description: Return only rows whose field has this value, written PATH=VALUE, as an erasure matches it. Repeat it for further values, of which any must match. Different paths need all or any. Otherwise like contains.
+      explode: true
+      schema: {type: array, items: {type: string, minLength: 3}}
+    all:
+      name: all
+      in: query
+      description: A row must match every path of where.
+      schema: {type: boolean}
+    any:
+      name: any
+      in: query
+      description: A row needs to match only one path of where.
+      schema: {type: boolean}
     readFormat:
       name: format
       in: query
@@ -1715,6 +1740,9 @@ components:
           schema: {type: string, enum: ["true"]}
         Strandline-No-Severity:
           description: severity has omitted rows that have none, or are not OTLP log records. A long response has it only as a trailer. End markers and position lines then have "no_severity":true.
+          schema: {type: string, enum: ["true"]}
+        Strandline-Uncertain:
+          description: where has omitted rows that may match, such as those that are not JSON. A long response has it only as a trailer. End markers and position lines then have "uncertain":true.
           schema: {type: string, enum: ["true"]}
         Strandline-Term:
           description: the owner's term

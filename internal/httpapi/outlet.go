@@ -104,16 +104,16 @@ type outlet struct {
 
 	logs *rowformat.LogLines // set for format=logs, which has nothing but rows
 
-	filter         *rowformat.Filter // may be nil
-	omitted        segment.Token     // the last omitted row, until the client has its position or a later one
-	toldNoSeverity bool
+	filter  *rowformat.Filter // may be nil
+	omitted segment.Token     // the last omitted row, until the client has its position or a later one
+	told    followedTo        // the last such line
 }
 
 // passed is broker.Filter.Passed. A plain response of NDJSON gets the position only with its next
 // heartbeat, so that it is mostly rows.
 func (o *outlet) passed(last segment.Token) {
 	o.omitted = last
-	mustWarn := o.filter.NoSeverity() && !o.toldNoSeverity
+	mustWarn := o.filter.NoSeverity() && !o.told.NoSeverity || o.filter.Uncertain() && !o.told.Uncertain
 	if o.marked || o.events || mustWarn {
 		o.appendPosition()
 	}
@@ -125,8 +125,8 @@ func (o *outlet) appendPosition() bool {
 		return false
 	}
 	o.head()
-	line := followedTo{o.omitted.String(), o.filter.NoSeverity()}
-	o.omitted, o.toldNoSeverity = segment.Token{}, line.NoSeverity
+	line := newFollowedTo(o.omitted.String(), o.filter)
+	o.omitted, o.told = segment.Token{}, line
 	if !o.events {
 		o.buf = appendJSONLine(o.buf, line)
 		return true
@@ -179,9 +179,7 @@ func (o *outlet) head() {
 		kind = textType
 	}
 	h := o.w.Header()
-	if o.filter.NoSeverity() {
-		h.Set(noSeverityHeader, "true")
-	}
+	setOmissions(h, "", o.filter)
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Content-Type", kind)
 	h.Set("Cache-Control", "no-store")

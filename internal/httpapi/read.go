@@ -57,6 +57,7 @@ func (s *server) read(w http.ResponseWriter, r *http.Request) {
 	stream, session := r.PathValue("stream"), s.session(w, r)
 	b, err := asksOf(r, session.Epoch())
 	if err == nil {
+		s.decodeFields(r, session, b.filter)
 		err = cmp.Or(b.parseOffset(r), b.parseSearch(r))
 	}
 	if err == nil {
@@ -136,8 +137,8 @@ func (s *server) streamWithin(w http.ResponseWriter, r *http.Request, session *b
 			return // the client is gone
 		}
 	}
-	end := endMarker{End: true, Open: markOpenTransaction(w, session), NoSeverity: markNoSeverity(w, b.filter)}
-	hasTrailer := end.Open || end.NoSeverity
+	end := endMarker{End: true, Open: markOpenTransaction(w, session), NoSeverity: b.filter.NoSeverity(), Uncertain: b.filter.Uncertain()}
+	hasTrailer := markOmissions(w, b.filter) || end.Open
 	if hasTrailer && out.marked {
 		out.buf, out.marked = appendJSONLine(out.buf, end), false // instead of endLine
 	}

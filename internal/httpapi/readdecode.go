@@ -79,19 +79,21 @@ func (s *server) decoderFor(w http.ResponseWriter, r *http.Request, session *bro
 	return recordDecoder{r.Context(), s.NewDecoder(onlyTopic)}
 }
 
-// matchDecoders returns the decoders of an erasure, or nil. A limited token gets only the schemas of the
-// topic that its request names, as in a read, and none for a prefix.
+// matchDecoders returns the decoders of an erasure, or nil.
 func matchDecoders(ctx context.Context, session *broker.Session, r *sdk.EraseRequest, open func(onlyTopic string) SchemaDecoder) func() rowformat.RecordDecoder {
-	if open == nil {
+	return schemaDecoders(ctx, seesAllSchemas(session, access.Admin), cmp.Or(r.Topic, topicOfPartition(r.Stream)), open)
+}
+
+// schemaDecoders gives a limited token only the schemas of the topic that its request names, and none for a prefix.
+func schemaDecoders(ctx context.Context, seesAll bool, onlyTopic string, open func(onlyTopic string) SchemaDecoder) func() rowformat.RecordDecoder {
+	switch {
+	case open == nil:
 		return nil
-	}
-	onlyTopic := ""
-	if !seesAllSchemas(session, access.Admin) {
-		if r.Topic == "" && r.Stream == "" {
-			refusal := &rowformat.Decoded{Error: "a limited token can decode only the records of a topic that it names"}
-			return func() rowformat.RecordDecoder { return func([]byte, bool) *rowformat.Decoded { return refusal } }
-		}
-		onlyTopic = cmp.Or(r.Topic, topicOfPartition(r.Stream))
+	case seesAll:
+		onlyTopic = ""
+	case onlyTopic == "":
+		refusal := &rowformat.Decoded{Error: "a limited token can decode only the records of a topic that it names"}
+		return func() rowformat.RecordDecoder { return func([]byte, bool) *rowformat.Decoded { return refusal } }
 	}
 	return func() rowformat.RecordDecoder {
 		schemas := open(onlyTopic)
@@ -109,7 +111,13 @@ func seesAllSchemas(session *broker.Session, scope string) bool {
 	return err == nil && rights.Streams == nil
 }
 
-func topicOfPartition(stream string) string { return path.Base(path.Dir(stream)) }
+// topicOfPartition returns the empty name only for the empty stream.
+func topicOfPartition(stream string) string {
+	if stream == "" {
+		return ""
+	}
+	return path.Base(path.Dir(stream))
+}
 
 func (d recordDecoder) decode(key []byte, row *segment.Row) decodedFields {
 	return decodedFields{Payload: d.schemas.Value(d.ctx, row.Payload), Key: d.schemas.Key(d.ctx, key), Log: logOf(row)}

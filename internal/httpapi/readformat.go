@@ -46,8 +46,8 @@ func (s *server) sendRows(w http.ResponseWriter, r *http.Request, session *broke
 			return
 		}
 	}
-	stopped, noSeverity := markOpenTransaction(w, session), markNoSeverity(w, b.filter)
-	out.finish(r, stopped || noSeverity)
+	stopped, omitted := markOpenTransaction(w, session), markOmissions(w, b.filter)
+	out.finish(r, stopped || omitted)
 }
 
 func (s *server) appendPayload(buf []byte, row *coldload.ShardRow, b *bounds) ([]byte, error) {

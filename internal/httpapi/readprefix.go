@@ -23,6 +23,7 @@ func (s *server) sendPrefix(w http.ResponseWriter, r *http.Request, session *bro
 		return err
 	}
 	noteAssumedUTC(w, b.assumedUTC)
+	s.decodeFields(r, session, b.filter)
 	b.manyStreams, b.byPrefix = true, true
 	q := broker.PrefixRead{Prefix: query.Get("prefix"), Since: b.Since, Until: b.Until, Limit: b.Limit, Filter: b.Filter, Published: b.Published}
 	if !query.Has("shard") && !query.Has("from") {

@@ -53,7 +53,7 @@ func (b *bounds) parseSearch(r *http.Request) error {
 	case !paged:
 		return nil
 	case b.filter == nil:
-		return fmt.Errorf("%w: paged needs contains or severity", broker.ErrInvalid)
+		return fmt.Errorf("%w: paged needs contains, severity or where", broker.ErrInvalid)
 	case b.follow || b.format != rowformat.Envelope || r.Method == http.MethodHead:
 		return fmt.Errorf("%w: a paged search cannot be combined with follow, HEAD, or a format other than envelope; remove paged", broker.ErrInvalid)
 	}
@@ -120,5 +120,5 @@ func (q *search) endMarker(openTransaction bool) endMarker {
 	if token := q.last.Token(); q.progress.Rows > 0 {
 		q.progress.Last, q.progress.After = token.Pos().String(), positionOf(token)
 	}
-	return endMarker{End: true, Open: openTransaction, NoSeverity: q.filter.NoSeverity(), Searched: &q.progress}
+	return endMarker{End: true, Open: openTransaction, NoSeverity: q.filter.NoSeverity(), Uncertain: q.filter.Uncertain(), Searched: &q.progress}
 }

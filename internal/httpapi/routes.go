@@ -91,8 +91,8 @@ func (s *server) table() []route {
 		named(appends(rowsPattern, s.append, "ack", "confirm", "producer", "sequence", "if_last", "format", "time_field", "txn")),
 		named(appends("/v1/rows", s.appendMany, "ack", "confirm", "key_field", "default_stream", "strict", "format", "time_field", "txn")),
 		named(appends(streamPattern+"/confirm", replying(s, s.confirm), "token", "ack")),
-		named(rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "until", "tail", "format", "limit", "follow", "offset", "from_offset", "contains", "severity", "paged", "published")),
-		filtered(rows("GET", "/v1/rows", s.rowsByPrefix, "prefix", "since", "until", "format", "limit", "published", "shard", "from", "follow", "tail", "after", "wait", "contains", "severity")),
+		named(rows("GET", rowsPattern, s.read, "from", "after", "to", "since", "until", "tail", "format", "limit", "follow", "offset", "from_offset", "contains", "severity", "where", "all", "any", "paged", "published")),
+		filtered(rows("GET", "/v1/rows", s.rowsByPrefix, "prefix", "since", "until", "format", "limit", "published", "shard", "from", "follow", "tail", "after", "wait", "contains", "severity", "where", "all", "any")),
 		withBody(MaxBodyBytes, filtered(route{Route: Route{"POST", exportsPattern, ScopeRead}, serve: s.reading(s.export), query: []string{}, off: s.Export == nil})),
 		named(unary("POST", streamPattern+"/trim", ScopeAdmin, replying(s, s.trim), "if_last", "force", "purge", "reference")),
 		named(unary("DELETE", streamPattern, ScopeAdmin, replying(s, s.remove), "purge", "reference", "if_last", "force")),
@@ -136,7 +136,7 @@ func (s *server) table() []route {
 		global(unary("GET", "/v1/entry", ScopeRead, replying(s, s.kafkaEntry))),
 		global(unary("GET", "/v1/limited", ScopeRead, replying(s, s.limitedCallers))),
 		global(unary("GET", "/v1/shards", ScopeRead, replying(s, s.served))),
-		global(rows("GET", shardPattern+"/rows", s.onShard(s.shardRows), "from", "after", "to", "since", "until", "format", "limit", "follow", "epoch", "published", "contains", "severity")),
+		global(rows("GET", shardPattern+"/rows", s.onShard(s.shardRows), "from", "after", "to", "since", "until", "format", "limit", "follow", "epoch", "published", "contains", "severity", "where", "all", "any")),
 		global(onShard("GET", shardPattern+"/consumers", ScopeRead, s.listConsumers)),
 		global(onShard("GET", consumerPattern, ScopeRead, s.getConsumer)),
 		global(onShard("PUT", consumerPattern, ScopeRead, s.putConsumer, "after")),
@@ -252,7 +252,7 @@ func checkQuery(raw string, known []string) error {
 				may = strings.Join(known, ", ")
 			}
 			return fmt.Errorf("%w: no such parameter %.64q; this route accepts: %s", broker.ErrInvalid, name, may)
-		case len(values) > 1:
+		case len(values) > 1 && name != "where":
 			return fmt.Errorf("%w: %.64s is given %d times; specify it once", broker.ErrInvalid, name, len(values))
 		}
 	}

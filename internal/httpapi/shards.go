@@ -53,6 +53,7 @@ func (s *server) shardRows(w http.ResponseWriter, r *http.Request, session *brok
 	}
 	b.manyStreams = true
 	noteAssumedUTC(w, b.assumedUTC)
+	s.decodeFields(r, session, b.filter)
 	if b.follow {
 		s.follow(w, r, &b, func(out broker.Sink) error { return session.FollowShard(r.Context(), ref, b.Range, out) })
 		return nil

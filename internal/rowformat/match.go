@@ -30,7 +30,7 @@ const (
 )
 
 // ErrCombine is the error for several paths without a Combine.
-var ErrCombine = errors.New("where has different paths; choose whether all or any of them must match")
+var ErrCombine = errors.New("there are different paths; choose whether all or any of them must match")
 
 // Criteria select rows. Each path of Where is a condition, and so are Contains and Keys. Any value
 // meets its condition. The values are often personal data, so they appear in no error, and Criteria

@@ -23,7 +23,7 @@ func TestContainsMatchesWholeValues(t *testing.T) {
 			uncertain: []string{
 				"joann@example.com", "jo.ann@example.com", "jo+ann@example.com", "jo-ann@example.com", "jo_ann@example.com", "d'ann@example.com",
 				"ann@example.com.au", "ann@example.community", "ann@example.com-x.net", "éann@example.com", "jo%2Eann%40example.com",
-				"ann@example.com%2Eau", `{"to":"jo\u002eann@example.com"}`, `CORP\tann@example.com`, `{"ann@example.com":{"n":1}}`,
+				"ann@example.com%2Eau", `{"to":"jo\u002eann@example.com"}`, `CORP\tann@example.com`, `{"ann@example.com":{"n":1}}`, "{'ann@example.com': 1}",
 				"\x1f\x8b\x08\x00", "\x00\x00\x00\x00\x01\x1eann@example.com", "\x0a\x0fann@example.com\x10\x01", "Latin-1: \xe9",
 			},
 			others: []string{"", "anne@example.com", "ann@example.org", "ann example.com", "a\tb\r\n\x1b[0m", "日本語"},
@@ -51,7 +51,7 @@ func TestContainsMatchesWholeValues(t *testing.T) {
 		"phone": {
 			matched: []string{`{"item":"phone"}`, "lost my phone, sadly", "item=phone"},
 			uncertain: []string{
-				`{"phone":"555"}`, `{"phone_number":1}`, "phone=555", "/x?phone=555", "user[phone]=5", "phone: 555", "phone = 555", "<phone>5</phone>", "{'phone': 5}",
+				`{"phone":"555"}`, `{"phone_number":1}`, "phone=555", "/x?phone=555", "user[phone]=5", "phone: 555", "phone = 555", "<phone>5</phone>", "<c:phone/>", "{'phone': 5}",
 				`INFO {"a":1, "home phone no": 5}`, `{"m":"{\"phone\":5}"}`, `q=%7B%22phone%22%3A5`, `{"item":"iphone"}`,
 			},
 			others: []string{`{"telephone":"555"}`, "telephone=555"},
@@ -63,6 +63,9 @@ func TestContainsMatchesWholeValues(t *testing.T) {
 		"10.0.0.4":           {matched: []string{"10.0.0.4:8080", "10.0.0.4 - - [09/Jan]", "from 10.0.0.4."}, uncertain: []string{"10.0.0.42", "110.0.0.4", "10.0.0.4.nip.io"}},
 		"2001:db8::1":        {matched: []string{"[2001:DB8::1]:443"}, uncertain: []string{"2001:db8::1:5", "2001:db8::1a"}},
 		"ann":                {matched: []string{"@ann hi", `CORP\ann`, "/home/ann/x"}, uncertain: []string{"ann@x.org", "ann.lee", "ann+a@x.org", "ann%40x.org"}, others: []string{`{"channel":1}`}},
+		"YWxpY2U=":           {matched: []string{`{"id":"YWxpY2U="}`, "id=YWxpY2U= n=1", "id=YWxpY2U%3D&n=1"}},
+		"phone=":             {uncertain: []string{"phone=555"}},
+		`"phone":`:           {uncertain: []string{`{"phone": 5}`}},
 		"nancy":              {matched: []string{`CORP\nancy`, `{"u":"CORP\\nancy"}`}},
 		"Brien":              {uncertain: []string{"O'Brien", "O’Brien"}},
 		"Иван":               {matched: []string{"для ИВАН,", "%D0%98%D0%B2%D0%B0%D0%BD"}, uncertain: []string{"Иванов"}},

@@ -38,7 +38,7 @@ func TestContainsFindsWhatOTLPRowsShow(t *testing.T) {
 		"8675309": true, `"order":8675309`: true, "5B8EFFF7": true, "span_id=eee19b7e": true, "90210": true, "pid=90210": true, "-6006": true,
 		"4712": false, "user.id=5": false, "false": false, "2027": false, "777": false, "ace": false, "trace": false, "47110": false,
 	} {
-		filter, err := NewFilter(text, "")
+		filter, err := NewFilter(FilterOptions{Contains: text})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -114,7 +114,7 @@ func BenchmarkContainsInOTLP(b *testing.B) {
 	row := otlpRow(b, mapBody)
 	for _, text := range []string{"timeouts", "123456", "user.id=5"} {
 		b.Run(text, func(b *testing.B) {
-			filter, err := NewFilter(text, "")
+			filter, err := NewFilter(FilterOptions{Contains: text})
 			if err != nil {
 				b.Fatal(err)
 			}

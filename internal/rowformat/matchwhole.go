@@ -254,15 +254,14 @@ func (o *occurrence) inNumberWithCommas() bool {
 // inName reports whether the occurrence is in a field's name in free text: in logfmt, a URL's query, a
 // header, XML, or JSON that is part of a line. whole means that it is all of that name.
 func (o *occurrence) inName() (in, whole bool) {
-	if o.inQuotedName() {
-		return true, o.before.peek() == '"' && o.after.peek() == '"'
+	for _, quote := range `"'` {
+		if o.inQuotedName(quote) {
+			return true, o.before.peek() == quote && o.after.peek() == quote
+		}
 	}
-	last := o.edge(o.after)
-	if isOneOf(last, "=:") || last == '"' && o.after.skip(" ").peek() == ':' {
-		return true, true
-	}
-	if isOneOf(last, delimiters) {
-		return false, false
+	if isOneOf(o.edge(o.after), delimiters) {
+		isName := o.isNameWithPunctuation()
+		return isName, isName
 	}
 	left, start := o.before.take(isNamePart)
 	right, end := o.after.take(isNamePart)
@@ -273,6 +272,9 @@ func (o *occurrence) inName() (in, whole bool) {
 	// An address or an ID before a colon is what a message is about, but a word may be a label.
 	if !isLabel(slices.Concat(left, o.value, right)) {
 		return false, false
+	}
+	if start.peek() == ':' { // a tag's namespace
+		_, start = start.skip(":").take(isWord)
 	}
 	isTag := start.skip("/").peek() == '<' && isOneOf(end.peek(), "> /")
 	return isTag || end.skip("'\" ").peek() == '=' || end.skip("'\"").peek() == ':', whole
@@ -293,16 +295,29 @@ func isLabel(text []byte) bool {
 	return digits <= maxDigits && !isDigit(rune(text[0]))
 }
 
-func (o *occurrence) inQuotedName() bool {
-	if bytes.IndexByte(o.value, '"') >= 0 {
+// isNameWithPunctuation accepts the values phone=, phone: and "phone", but no ID in base64 with its padding.
+func (o *occurrence) isNameWithPunctuation() bool {
+	name := bytes.Trim(o.value, `=:" `)
+	if len(name) == 0 || !isLabel(name) {
 		return false
 	}
-	notQuote := func(r rune) bool { return r != '"' }
+	next := o.after.peek()
+	if o.edge(o.after) == '=' {
+		return next != endOfText && !isOneOf(next, " \r\n&,;")
+	}
+	return bytes.IndexByte(o.value, ':') >= 0 || next == ':'
+}
+
+func (o *occurrence) inQuotedName(quote rune) bool {
+	if bytes.ContainsRune(o.value, quote) {
+		return false
+	}
+	notQuote := func(r rune) bool { return r != quote }
 	_, start := o.before.take(notQuote)
 	_, end := o.after.take(notQuote)
 	opening, start := start.next()
 	closing, end := end.next()
-	return opening == '"' && closing == '"' && isOneOf(start.skip(" \t\r\n").peek(), "{,") && end.skip(" ").peek() == ':'
+	return opening == quote && closing == quote && isOneOf(start.skip(" \t\r\n").peek(), "{,") && end.skip(" ").peek() == ':'
 }
 
 // inLongerName reports whether several words are next to another, as Ann Lee is in Mary Ann Lee.

@@ -1,8 +1,9 @@
-// The filters that the servers apply to rows: a text and a least severity.
-import { filterField, form, h } from "./dom.js";
+// The filters that the servers apply to rows: a text, a field and a least severity.
+import { field, filterField, form, h } from "./dom.js";
 
 export const MAX_SEARCH = 340; // characters; the server accepts 1,024 bytes
 export const NO_SEVERITY = "Rows without a severity are not shown.";
+export const UNCERTAIN = "Rows that only may match the field are not shown: those that are not JSON, or have the value in another case or place.";
 
 const LEVELS = ["trace", "debug", "info", "warn", "error", "fatal"];
 
@@ -15,11 +16,17 @@ export function severityField(current, style = "") {
   return h("label", { class: `severity ${style}` }, "Severity", select);
 }
 
-// Returns the parameters of a read with the page's filters.
-export const serverFilter = ({ contains, severity }) => (contains || severity ? { contains, severity, paged: "false" } : {});
+export function whereField(current) {
+  const label = field("Field", { name: "where", type: "search", value: current, placeholder: "customer.id=42", maxlength: MAX_SEARCH, pattern: "[^=]+=.+", title: "PATH=VALUE, such as customer.id=42" });
+  label.className = "where";
+  return label;
+}
 
-export function describeFilter({ contains, severity }) {
-  const parts = [contains && `the text “${contains}”`, severity && `severity ${severity} or above`].filter(Boolean);
+// Returns the parameters of a read with the page's filters.
+export const serverFilter = ({ contains, where, severity }) => (contains || where || severity ? { contains, where, severity, paged: "false" } : {});
+
+export function describeFilter({ contains, where, severity }) {
+  const parts = [contains && `the text “${contains}”`, where && `the field “${where}”`, severity && `severity ${severity} or above`].filter(Boolean);
   return parts.length ? ` with ${parts.join(" and ")}` : "";
 }
 
@@ -29,9 +36,9 @@ export function streamFilter(page, list, reload) {
   label.className = "filter";
   Object.assign(input, { value: params.filter ?? params.contains ?? "", maxLength: MAX_SEARCH });
   input.addEventListener("input", () => !input.value && params.contains && input.form.requestSubmit());
-  return form(({ filter, severity }) => {
+  return form(({ filter, where, severity }) => {
     // The server also matches what a line does not show, such as the resource, so its matches are not filtered again.
-    Object.assign(params, { contains: filter, severity, filter: null });
+    Object.assign(params, { contains: filter, where, severity, filter: null });
     reload();
-  }, label, severityField(params.severity), h("button", {}, "Search"));
+  }, label, whereField(params.where), severityField(params.severity), h("button", {}, "Search"));
 }

@@ -44,7 +44,7 @@ export function readPage(api, { stream, topic, filter }, place, keep, size = PAG
 
 async function readRows(api, { stream: name, topic, filter }, { from, after, before, since, offset }, keep, size) {
   const page = { rows: [], gaps: [] };
-  const onEnd = (marker) => Object.assign(page, { open: marker.open_transaction, noSeverity: marker.no_severity });
+  const onEnd = (marker) => Object.assign(page, { open: marker.open_transaction, noSeverity: marker.no_severity, uncertain: marker.uncertain });
   if (since || offset) {
     // Timestamps need not be in order, so a time filter on the page itself would skip rows.
     const [first] = await Array.fromAsync(api.lines(rowsPath(name), { since, offset, limit: 1 }, undefined, onEnd));

@@ -1,7 +1,7 @@
 // The row browser: pages, the live tail, the filter and downloads.
 import { button, card, field, filterField, form, h, navigate, note, patch, warning, withQuery } from "./dom.js";
 import { entry, recordHeadings } from "./entry.js";
-import { describeFilter, MAX_SEARCH, NO_SEVERITY, serverFilter, severityField, streamFilter } from "./filters.js";
+import { describeFilter, MAX_SEARCH, NO_SEVERITY, serverFilter, severityField, streamFilter, UNCERTAIN, whereField } from "./filters.js";
 import { bytes, contains, count, number, position, sentence } from "./format.js";
 import { findMissing, isReversed, missingRows, PAGE, placeOf, precedes, readPage, readRange, rowSize, rowsPath } from "./rowreads.js";
 
@@ -133,12 +133,12 @@ export class RowList {
 
 // Typing filters the loaded records of a list, if there is one. Submitting searches the whole topic.
 export function topicFilter(page, list) {
-  const { name, search, severity } = page.params;
+  const { name, search, where, severity } = page.params;
   const input = list ? filterField("Filter the loaded records", page, "topic", () => list.filter()) : field("Keys, values and headers", { name: "filter", type: "search", value: search });
   input.className = "filter";
   input.lastChild.maxLength = MAX_SEARCH;
-  const submit = (values) => (values.filter || values.severity || !list ? navigate("topic", { name, search: values.filter, severity: values.severity }) : input.lastChild.focus());
-  return form(submit, input, severityField(severity, severity ? "" : "for-logs"), h("button", {}, "Search topic"));
+  const submit = (values) => (values.filter || values.where || values.severity || !list ? navigate("topic", { name, search: values.filter, where: values.where, severity: values.severity }) : input.lastChild.focus());
+  return form(submit, input, whereField(where), severityField(severity, severity ? "" : "for-logs"), h("button", {}, "Search topic"));
 }
 
 function follow(page, list, source) {
@@ -150,7 +150,7 @@ function follow(page, list, source) {
   };
   list.add([], 0);
   const waiting = note(`Waiting for new ${list.noun}s${describeFilter(source.filter)}. Keeps the latest ${TAIL_ROWS}.`,
-    /\/[^/]+\/\d+$/.test(source.stream) && " An open Kafka transaction holds back later records.", source.filter.severity && ` ${NO_SEVERITY}`);
+    /\/[^/]+\/\d+$/.test(source.stream) && " An open Kafka transaction holds back later records.", source.filter.severity && ` ${NO_SEVERITY}`, source.filter.where && ` ${UNCERTAIN}`);
   return page.once(async () => {
     for await (const row of page.api.records(rowsPath(source.stream), { ...start, ...source.filter, follow: true })) {
       start = { after: row.position ?? row.token };
@@ -254,7 +254,7 @@ export function rowBrowser(page, list, source, picker) {
     const sought = `${noun}s${describeFilter(filtered().filter)}`;
     return [warnings.map((text) => warning(text)),
       !rows.length && note(place.before ? `No older ${sought}.` : place.after ? `No newer ${sought}.` : wanted ? `No ${sought} at or after ${wanted}.` : `No ${sought}.`),
-      found.noSeverity && note(NO_SEVERITY)];
+      found.noSeverity && note(NO_SEVERITY), found.uncertain && note(UNCERTAIN)];
   };
   const open = (place, arrive = remember) => {
     request?.close();

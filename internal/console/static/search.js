@@ -1,7 +1,7 @@
 // The search of a whole topic: its workers, progress and matches.
 import { button, card, h, link, note, patch, warning } from "./dom.js";
 import { entry, recordHeadings } from "./entry.js";
-import { NO_SEVERITY } from "./filters.js";
+import { NO_SEVERITY, UNCERTAIN } from "./filters.js";
 import { count, number, ranges, sentence, sum } from "./format.js";
 import { rowSize } from "./rowreads.js";
 import { topicFilter } from "./rows.js";
@@ -100,7 +100,7 @@ class TopicSearch {
     patch(this.status, h("progress", { max: partitions.length, value: sum(partitions, (p) => p.fraction), "aria-label": "Search progress" }),
       h("p", {}, h("strong", {}, headline), ` ${number(this.#matches)} of ${count(sum(partitions, (p) => p.rows), "record")} matched`,
         earlier > 0 && ` (${number(earlier)} on earlier pages)`, `. Finished ${number(partitions.filter((p) => p.done).length)} of ${count(partitions.length, "partition")}.`),
-      warnings.map((text) => warning(text)), partitions.some((p) => p.noSeverity) && note(NO_SEVERITY));
+      warnings.map((text) => warning(text)), partitions.some((p) => p.noSeverity) && note(NO_SEVERITY), partitions.some((p) => p.uncertain) && note(UNCERTAIN));
   }
 }
 

@@ -16,8 +16,8 @@ export class PartitionSearch {
   #end = null;
   #last = null;
 
-  constructor(source, { search, severity }) {
-    Object.assign(this, { source, filter: { contains: search, severity, paged: "true" } });
+  constructor(source, { search, where, severity }) {
+    Object.assign(this, { source, filter: { contains: search, where, severity, paged: "true" } });
   }
 
   // An estimate, because offsets have gaps.
@@ -76,6 +76,7 @@ export class PartitionSearch {
       const params = { ...range, ...this.filter, limit: STEP_MATCHES };
       const matches = await Array.fromAsync(api.records(rowsPath(this.source.stream), params, undefined, (end) => (marker = end)));
       this.noSeverity ||= marker.no_severity;
+      this.uncertain ||= marker.uncertain;
       if (marker.open_transaction) this.omissions.add(OPEN);
       return { matches, searched: marker.searched };
     } catch (error) {

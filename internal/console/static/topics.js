@@ -109,7 +109,7 @@ const allSources = (t) => Array.from({ length: t.partitions }, (_, partition) =>
 
 // Returns the content of the Records tab, and the partitions that it shows.
 function records(page, t, list) {
-  if (page.params.search || page.params.severity) return { sources: allSources(t), content: topicSearch(page, list, allSources(t)) };
+  if (page.params.search || page.params.where || page.params.severity) return { sources: allSources(t), content: topicSearch(page, list, allSources(t)) };
   const chosen = page.params.partition ?? (t.partitions === 1 ? 0 : null);
   const picker = t.partitions > 1 && partitionField(page, t, "partition", t.partitions > WINDOW ? "" : "All");
   const sources = t.details.map(({ stream }, i) => ({ stream, topic: t.topic, partition: t.first + i }));

@@ -25,7 +25,7 @@ const (
 )
 
 var (
-	errNoRegistry = errors.New("the server has no --schema-registry")
+	errNoRegistry = errors.New("--schema-registry is not set")
 	errMismatch   = errors.New("the data does not match the schema")
 	errTooLarge   = errors.New("the data is too large to decode")
 	errTooDeep    = errors.New("the data is nested too deeply")
