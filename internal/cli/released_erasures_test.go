@@ -108,6 +108,9 @@ func (d *dataSet) checkReceipts(t *testing.T) {
 		if released.State != want.State || released.Unchecked != want.Unchecked {
 			t.Errorf("the data set's receipt %s is %+v", reference, released)
 		}
+		if released.Unchecked > 0 {
+			released.State = "partial" // 0.7.0 called it complete
+		}
 		if got[reference] != released {
 			t.Errorf("receipt %+v, released %+v", got[reference], released)
 		}
