@@ -186,7 +186,7 @@ func (l *listenFlags) surround(log *slog.Logger, otherAddresses ...string) (*sur
 func (s *surroundings) handler(d httpapi.Deps) http.Handler {
 	d.Guard, d.Wrap, d.Metrics, d.Logs, d.LogsForm = s.guard, s.wrap, s.metrics, s.logs, otlp.InForm
 	d.Origins, d.ConvertOTLP = s.origins, otlpconvert.JSON
-	d.Export = exportsource.Serve
+	d.Export, d.ExportBytes = exportsource.Serve, exportsource.TableBytes
 	d.NewDecoder = decodersOf(s.schemas)
 	return s.access.withProfiles(httpapi.Handler(d))
 }

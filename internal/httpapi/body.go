@@ -142,7 +142,7 @@ func readAll(src io.Reader, buf []byte, expect int, grow func(n int) error) ([]b
 		case errors.Is(err, io.EOF):
 			return buf, nil
 		case err != nil:
-			return nil, fmt.Errorf("%w: read the body: %w", broker.ErrInvalid, err)
+			return nil, bodyError(err)
 		}
 	}
 }

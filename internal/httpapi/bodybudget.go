@@ -10,6 +10,7 @@ import (
 	"net/http"
 
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -63,6 +64,14 @@ func (r *route) bodyRule() bodyRule {
 
 // errOverMemoryLimit means that a request would not fit into this process even by itself.
 var errOverMemoryLimit = errors.New("the request is too large for this server's memory")
+
+// bodyError blames the sender for a failed read, unless the budget refused it.
+func bodyError(err error) error {
+	if broker.IsAny(err, broker.ErrBusy, errOverMemoryLimit) {
+		return err
+	}
+	return fmt.Errorf("%w: read the body: %w", broker.ErrInvalid, err)
+}
 
 // budgetedBody is the Body of a request while its route runs.
 type budgetedBody struct {

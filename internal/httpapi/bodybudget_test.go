@@ -1,7 +1,10 @@
 package httpapi
 
 import (
+	"bytes"
+	"compress/flate"
 	"context"
+	"encoding/base64"
 	"errors"
 	"io"
 	"net/http"
@@ -11,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/export/exportsource"
 )
 
 // endlessDocument is a JSON document that never ends. It notes how far the budget lags behind its reader.
@@ -141,6 +145,27 @@ func TestErasureChargesItsMatcher(t *testing.T) {
 	s.Bodies.most = documentCost([]byte(body)) + 1<<20
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/erasures", strings.NewReader(body)))
+	if w.Code != http.StatusRequestEntityTooLarge {
+		t.Errorf("%d %.300s", w.Code, w.Body)
+	}
+}
+
+func TestExportChargesItsDecompressedCursor(t *testing.T) {
+	t.Parallel()
+	s, h := budgetedPeer(t)
+	s.ExportBytes = exportsource.TableBytes
+	var table bytes.Buffer
+	z, err := flate.NewWriter(&table, flate.BestSpeed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = z.Write(make([]byte, s.Bodies.most))
+	if err := errors.Join(err, z.Close()); err != nil {
+		t.Fatal(err)
+	}
+	body := `{"cursor": {"chains": [{"packed": "` + base64.StdEncoding.EncodeToString(table.Bytes()) + `"}]}}`
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, exportsPattern, strings.NewReader(body)))
 	if w.Code != http.StatusRequestEntityTooLarge {
 		t.Errorf("%d %.300s", w.Code, w.Body)
 	}

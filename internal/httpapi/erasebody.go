@@ -19,6 +19,9 @@ import (
 // maxEraseBodyBytes fits rowformat.MaxMatchBytes in base64, and the punctuation of the most values.
 const maxEraseBodyBytes = 64 << 20
 
+// maxParsedPaths is above the matcher's limit. It keeps the map small, whose entries cost more than other values.
+const maxParsedPaths = 1000
+
 // eraseBody is a request, whose Show the route sets.
 type eraseBody struct {
 	sdk.EraseRequest
@@ -31,7 +34,7 @@ func readEraseRequest(r *http.Request) (eraseBody, error) {
 	}
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
-		return eraseBody{}, fmt.Errorf("%w: read the body: %w", broker.ErrInvalid, err)
+		return eraseBody{}, bodyError(err)
 	}
 	request, err := parseEraseRequest(body)
 	if err != nil {
@@ -141,6 +144,9 @@ func parseWhere(object []byte) (_ map[string][]string, err error) {
 			return nil, err
 		}
 		where[string(path)] = after
+		if len(where) > maxParsedPaths {
+			return nil, errors.New("it has too many paths; split the request")
+		}
 		if count += max(len(after)-len(before), 1); count > rowformat.MaxMatchValues {
 			return nil, errTooManyValues
 		}

@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"sync"
@@ -34,7 +33,7 @@ type Exporter func(ctx context.Context, session *broker.Session, request []byte,
 // export only frames the messages of Deps.Export. It has no time limit, as long as the client takes them.
 func (s *server) export(w http.ResponseWriter, r *http.Request) {
 	writeWithin(w, unaryTime+writeTime)
-	request, err := readExportRequest(r)
+	request, err := s.readExportRequest(r)
 	if err != nil {
 		s.fail(w, r, err)
 		return
@@ -63,15 +62,18 @@ func (s *server) export(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func readExportRequest(r *http.Request) ([]byte, error) {
+func (s *server) readExportRequest(r *http.Request) ([]byte, error) {
 	if err := mustBeJSON(r.Header); err != nil {
 		return nil, err
 	}
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
-		return nil, fmt.Errorf("%w: read the body: %w", broker.ErrInvalid, err)
+		return nil, bodyError(err)
 	}
-	return body, nil
+	if s.ExportBytes == nil {
+		return body, nil
+	}
+	return body, chargeBuilt(r, s.ExportBytes(body))
 }
 
 // frameWriter sends status 200 with its first frame.

@@ -37,6 +37,8 @@ type Deps struct {
 	ConvertOTLP rowformat.OTLPConverter
 	// Export serves POST /v1/exports. Without it, there is no such route.
 	Export Exporter
+	// ExportBytes estimates the memory for what a request of Export has in compressed form. It may be nil.
+	ExportBytes func(request []byte) int64
 
 	// Guard wraps a route of that scope with authentication; nil: none (loopback only). A
 	// request's id stands in the answer's X-Request-Id before it is called.

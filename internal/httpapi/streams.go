@@ -121,7 +121,7 @@ func decodeBody(r *http.Request, to any) error {
 	d := json.NewDecoder(r.Body)
 	d.DisallowUnknownFields()
 	if err := d.Decode(to); err != nil {
-		return fmt.Errorf("%w: read the body: %w", broker.ErrInvalid, err)
+		return bodyError(err)
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return fmt.Errorf("%w: read the body: unexpected data after the JSON document", broker.ErrInvalid)
