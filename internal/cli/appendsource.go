@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"sync/atomic"
 
 	"github.com/schollz/progressbar/v3"
@@ -53,6 +54,7 @@ type appendSource struct {
 	bar      *progressbar.ProgressBar
 	sniff    bool // an encoding is probably a mistake
 	verbatim bool // the lines of standard input are stored as they are
+	onlyText bool // no format was named, so a NUL byte is an error
 	notedUTC bool
 
 	checkLines bool   // the input may be split into lines by mistake
@@ -76,6 +78,7 @@ func (a *rowCommands) openAppendSource(path string, o *appendFlags) (*appendSour
 	plainLines := o.format == string(rowformat.Lines) && o.keyField == "" && o.timeField == ""
 	in := &appendSource{counted: countedInput{Reader: a.in}, stderr: a.err, checkLines: plainLines && !o.formatGiven}
 	in.verbatim = path == "" && plainLines && o.formatGiven
+	in.onlyText = plainLines && !o.formatGiven
 	in.sniff = path == "" && !raw && !in.verbatim
 	size := int64(-1)
 	if path != "" && path != "-" {
@@ -119,6 +122,9 @@ func (in *appendSource) Inspect(head []byte, records []rowformat.Record) error {
 	if err := in.refuseEncoded(head); err != nil {
 		return err
 	}
+	if err := in.refuseNUL(head, records); err != nil {
+		return err
+	}
 	if in.verbatim && textfile.HasUTF16Mark(head) {
 		in.warn("standard input starts with a byte order mark of UTF-16, but --format lines stores its bytes as they are; add --file - to convert it")
 	}
@@ -136,6 +142,27 @@ func (in *appendSource) refuseEncoded(head []byte) error {
 		advice = fmt.Sprintf("pipe the output of %q into --file -", command)
 	}
 	return fmt.Errorf("standard input looks like %s; %s, or use --format raw to store it as one row, or --format lines to split it as it is", encoding, advice)
+}
+
+// refuseNUL also refuses the lines that were read together with the bad one. In UTF-16, those are broken too,
+// although they can lack a NUL.
+func (in *appendSource) refuseNUL(head []byte, records []rowformat.Record) error {
+	if !in.onlyText || len(records) == 0 {
+		return nil
+	}
+	line := rowformat.LineWithNUL(head)
+	if i := slices.IndexFunc(records, func(r rowformat.Record) bool { return rowformat.LineWithNUL(r.Data) > 0 }); i >= 0 {
+		line = records[i].Line
+	}
+	if line == 0 {
+		return nil
+	}
+	unsent := "none of its lines was appended"
+	if first := records[0].Line; first > 1 {
+		unsent = fmt.Sprintf("the lines from %d on were not appended", first)
+	}
+	return fmt.Errorf("line %d: %w; %s; convert it, as with iconv -f UTF-16LE -t UTF-8, or use --format lines to split it as it is, or --format raw to store it as one row",
+		line, rowformat.ErrNUL, unsent)
 }
 
 // warnOfLines collects lines across chunks, because a pipe may deliver them one by one.

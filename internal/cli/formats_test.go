@@ -110,6 +110,12 @@ func TestInputMistakes(t *testing.T) {
 			served(input, strings.Replace(args, " s", " refused", 1)).want(t, exitFailed, "iconv")
 		}
 	}
+	const unmarked = "\x1f\x04\n\x00@\x04\n\x00" // two lines of Cyrillic in UTF-16
+	for _, args := range []string{"", " --file -", " --producer p --sequence 1"} {
+		served(unmarked, "append refused"+args).want(t, exitFailed, "line 2", "iconv", "--format lines")
+	}
+	served(unmarked, "append named --format lines").want(t, exitOK, "3 rows")
+	served(strings.Repeat("text\n", 1<<17)+"\x00\n", "append late").want(t, exitFailed, "line 131073", "were not appended")
 	served("", "cat refused").want(t, exitFailed, "no such stream")
 	served("a\rb\r", "append s").want(t, exitOK, "1 row", "only LF")
 	served(`{"k":"s"}`+"\r"+`{"k":"s"}`+"\r", "append --key-field k").want(t, exitOK, "2 rows")

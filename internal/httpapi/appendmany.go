@@ -236,6 +236,11 @@ func parserOf(r *http.Request, q url.Values, session *broker.Session, keyed bool
 	}
 	envelopes, err := hasEnvelopes(r.Header)
 	return func(body []byte, held *room) (parsedAppends, error) {
+		if !envelopes {
+			if err := refuseNUL(r.Header, body, "send Content-Type: "+bytesType+" to store each line as it is"); err != nil {
+				return parsedAppends{}, err
+			}
+		}
 		lines, err := countRows(body)
 		if err != nil {
 			return parsedAppends{}, err

@@ -66,10 +66,22 @@ func refuseEncoded(h http.Header, d *rowformat.Decoder, body []byte) error {
 	}
 	encoding := rowformat.Sniff(body)
 	if encoding == "" || fromGoClient(h, body) {
-		return nil
+		return refuseNUL(h, body, "set format=lines to split it as it is, or format=raw to store it as one row")
 	}
 	return fmt.Errorf("%w: the body looks like %s, so no rows were stored; convert text to UTF-8, or declare gzip or zstd in Content-Encoding, "+
 		"or set format=raw to store it as one row, or format=lines to split it as it is", broker.ErrInvalid, encoding)
+}
+
+// refuseNUL fails for lines with a NUL byte, unless the sender has declared them to be bytes.
+func refuseNUL(h http.Header, body []byte, override string) error {
+	if fromGoClient(h, body) || strings.EqualFold(headerValue(h, "Content-Type"), bytesType) {
+		return nil
+	}
+	line := rowformat.LineWithNUL(body)
+	if line == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: line %d: %w; no rows were stored; convert text to UTF-8, or %s", broker.ErrInvalid, line, rowformat.ErrNUL, override)
 }
 
 // splitWarning describes a body that was probably split into lines by mistake, or returns "". That is

@@ -12,6 +12,7 @@ import (
 func TestBodyText(t *testing.T) {
 	const one, little, big, indented = "/v1/streams/s/rows", "\xff\xfea\x00\n\x00b\x00", "\xfe\xff\x00a\x00\n", "[\n 1\n]"
 	const goAgent, declared = "User-Agent: Go-http-client/1.1", "text/plain; charset=UTF-16LE"
+	const unmarked, header = "\x1f\x04\n\x00@\x04", `{"stream":"s","rows":2}` + "\n"
 	event := "\xff\xfe" + strings.Join(strings.Split(`{"k":"s"}`, ""), "\x00") + "\x00"
 	for name, c := range map[string]struct{ path, kind, header, body, rows, response string }{
 		"mark":                 {one, "", "", little, "", "charset=utf-16"},
@@ -34,6 +35,13 @@ func TestBodyText(t *testing.T) {
 		"undeclared zstd":      {one, formType, "", string(zstd.EncodeTo(nil, []byte("a"))), "", "Content-Encoding"},
 		"client":               {one, "text/plain", endMarkerHeader + ": true", big, big[:5], ""},
 		"other Go program":     {one, "text/plain", goAgent, little, "", "invalid-request"},
+		"NUL":                  {one, "text/plain", "", unmarked, "", "line 2"},
+		"NUL without a type":   {one, formType, "", unmarked, "", "format=lines"},
+		"NUL on purpose":       {one + "?format=lines", "text/plain", "", unmarked, "\x1f\x04|\x00@\x04", ""},
+		"NUL in bytes":         {one, bytesType, "", unmarked, "\x1f\x04|\x00@\x04", ""},
+		"NUL of client":        {one, "text/plain", endMarkerHeader + ": true", unmarked + "\n", "\x1f\x04|\x00@\x04", ""},
+		"NUL in many streams":  {"/v1/rows", "text/plain", "", header + unmarked, "", "line 3"},
+		"NUL in many as bytes": {"/v1/rows", bytesType, "", header + unmarked, "\x1f\x04|\x00@\x04", ""},
 		"indented":             {one, formType, "", indented, "[| 1|]", "format=json"},
 		"indented on purpose":  {one + "?format=lines", "", "", indented, "[| 1|]", ""},
 	} {

@@ -185,3 +185,15 @@ func (f *fileReader) peek() []byte {
 type failedReader struct{ err error }
 
 func (f failedReader) Read([]byte) (int, error) { return 0, f.err }
+
+// ErrNUL means that input which was not declared to be binary has a NUL byte. Callers add the advice.
+var ErrNUL = errors.New("it has a NUL byte, so the input is probably binary, or UTF-16 without a byte order mark")
+
+// LineWithNUL returns the number of the first line of text that has a NUL byte, from 1, or 0.
+func LineWithNUL(text []byte) int {
+	at := bytes.IndexByte(text, 0)
+	if at < 0 {
+		return 0
+	}
+	return 1 + bytes.Count(text[:at], []byte{'\n'})
+}
