@@ -95,6 +95,9 @@ type Config struct {
 	OnNoSeverity func(op string)
 	// OnUncertain is like OnNoSeverity, for the rows that ReadOptions.Where has omitted although they may match.
 	OnUncertain func(op string)
+	// OnLongerRetention is called with a description if a change of a retention rule, or its preview, keeps
+	// rows for longer than before. It must not block. The description is also logged as a warning.
+	OnLongerRetention func(description string)
 	// Logger gets each attempt that failed, at level debug. Lost rows, and the first read that stops
 	// at an open transaction, are warnings. Default: none.
 	Logger *slog.Logger

@@ -57,14 +57,14 @@ func removeRuleCall(prefix string) *call {
 // SetRetention creates or replaces a rule. An auditor then permanently deletes older rows or idle streams,
 // including existing ones, without waiting for consumers.
 func (c *Client) SetRetention(ctx context.Context, r RetentionRule) error {
-	_, err := c.do(ctx, setRuleCall(r))
+	_, err := c.changeRule(ctx, setRuleCall(r))
 	return err
 }
 
 // RemoveRetention removes the rule with exactly this prefix, or fails with ErrNoRule. Its streams
 // fall back to the next shorter prefix, or to their shard's retention.
 func (c *Client) RemoveRetention(ctx context.Context, prefix string) error {
-	_, err := c.do(ctx, removeRuleCall(prefix))
+	_, err := c.changeRule(ctx, removeRuleCall(prefix))
 	return err
 }
 
@@ -75,6 +75,21 @@ func (c *Client) PreviewRetention(ctx context.Context, r RetentionRule) (Expirin
 		q = removeRuleCall(r.Prefix)
 	}
 	q.query.Set("dry_run", "true")
-	out, err := document[struct{ Expiring Expiring }](ctx, c, q)
-	return out.Expiring, err
+	return c.changeRule(ctx, q)
+}
+
+// changeRule passes on the server's warning that rows are kept for longer.
+func (c *Client) changeRule(ctx context.Context, q *call) (Expiring, error) {
+	out, err := document[struct {
+		Expiring Expiring
+		Warning  string
+	}](ctx, c, q)
+	if err != nil || out.Warning == "" {
+		return out.Expiring, err
+	}
+	c.log.Warn("a change of retention keeps rows for longer", "op", q.op, "change", out.Warning)
+	if c.cfg.OnLongerRetention != nil {
+		c.cfg.OnLongerRetention(out.Warning)
+	}
+	return out.Expiring, nil
 }

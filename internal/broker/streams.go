@@ -241,6 +241,14 @@ func (s *Session) PreviewRule(ctx context.Context, change streamops.RuleChange) 
 	return s.streams.PreviewRuleWith(ctx, change, func(stream string) bool { return pending().Last[stream] != segment.Pos{} })
 }
 
+// RuleLengthening reports whether a change of a retention rule would keep rows for longer.
+func (s *Session) RuleLengthening(ctx context.Context, change streamops.RuleChange) (streamops.Lengthening, error) {
+	if err := s.AuthorizeStream(access.Admin, change.Prefix); err != nil {
+		return streamops.Lengthening{}, err
+	}
+	return s.streams.Lengthening(ctx, change)
+}
+
 // ChangeRule sets or removes a retention rule. The caller needs all streams with its prefix.
 func (s *Session) ChangeRule(ctx context.Context, change streamops.RuleChange) error {
 	if err := cmp.Or(s.AuthorizeStream(access.Admin, change.Prefix), s.CheckChange()); err != nil {
@@ -255,6 +263,13 @@ func (s *Session) ChangeRule(ctx context.Context, change streamops.RuleChange) e
 	}
 	if change.Remove {
 		e.detail = "deleted"
+	}
+	longer, err := s.streams.Lengthening(ctx, change)
+	if err != nil {
+		return err
+	}
+	if longer.From != "" {
+		e.detail += " (retention lengthened from " + longer.From + ")"
 	}
 	return s.RecordChange(ctx, e.outcome(nil), func(ctx context.Context) error { return s.streams.ChangeRule(ctx, change) })
 }

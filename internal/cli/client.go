@@ -57,6 +57,7 @@ func (a *app) clientConfig(caller *callerFlags) (client.Config, error) {
 			fmt.Fprintf(a.err, "%sstrandline: %s: retrying: %s\n", clear, op, printable.Text(err.Error()))
 		},
 		PartitionTxn:      httpapi.ExplicitTxn,
+		OnLongerRetention: a.warnLongerRetention,
 		OnNoSeverity:      func(string) { a.warnNoSeverity() },
 		OnUncertain:       func(string) { a.warnUncertain() },
 		OnOpenTransaction: func(string) { a.warnIncomplete(errStoppedAtTransaction) },

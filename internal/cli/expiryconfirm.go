@@ -186,3 +186,10 @@ func (a *deleteCommands) mayStartBefore(ctx context.Context, tg target, stream s
 	})
 	return older || err != nil && !errors.Is(err, client.ErrNoStream) && !errors.Is(err, client.ErrDeleted)
 }
+
+// warnLongerRetention prints one warning per command, although the preview and the change both have it.
+func (a *app) warnLongerRetention(description string) {
+	if !a.warnedLonger.Swap(true) {
+		a.warnf("%s", description)
+	}
+}

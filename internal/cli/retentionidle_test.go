@@ -25,3 +25,22 @@ func TestIdleRuleFromTheCommandLine(t *testing.T) {
 	eventually(t, "the writer has deleted the stream", func() bool { return strings.Contains(script("events").out, "delete-idle") })
 	script("cat wf/a").want(t, exitFailed, "deleted")
 }
+
+func TestCommandsReportLongerRetention(t *testing.T) {
+	t.Parallel()
+	up := startUp(t, t.TempDir(), "--shards", "1", "--kafka", "127.0.0.1:0")
+	script := func(line string) result { return cli(t, "", with(strings.Fields(line), "--server", up.url)...) }
+	script("retention set wf/ --age 30d").wantNot(t, "lengthens")
+	script("retention set wf/ --idle 30d --dry-run").want(t, exitOK, "lengthens", "30d")
+	script("retention set wf/ --idle 30d --json").want(t, exitOK, "lengthens", "30d")
+	script("retention rm wf/").want(t, exitOK, "lengthens", "forever")
+	script("events").want(t, exitOK, "lengthened from 30d")
+
+	script("topics create t --partitions 1").want(t, exitOK)
+	script("topics alter t --age 7d").wantNot(t, "lengthens")
+	script("topics alter t --reset retention.ms --json").want(t, exitOK, "lengthens", "7d", "forever")
+	script("retention set t --age 30d").want(t, exitUsage) // it names a topic
+	script("retention set top --age 30d").want(t, exitOK)
+	script("retention set top --idle 30d").want(t, exitUsage, "retention set topics/ --age 30d")
+	script("topics alter t --set cleanup.policy=compact --json").want(t, exitOK, "lengthens", "30d")
+}

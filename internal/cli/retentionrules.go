@@ -33,7 +33,9 @@ func (a *deleteCommands) retentionSet() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "set PREFIX (--age AGE | --idle TIME)", Short: "Permanently delete the old rows of matching streams, or whole idle streams",
 		Long: "Creates or replaces the rule for PREFIX, which is literal text, not a pattern. The rule also applies to existing rows.\n\n" +
-			"With --idle, a stream keeps all its rows until nothing has been appended for that long, and is then deleted as by rm. Kafka topics are never deleted as idle.",
+			"With --idle, a stream keeps all its rows until nothing has been appended for that long, and is then deleted as by rm. Kafka topics are never deleted as idle, " +
+			"so an idle rule is refused while it would replace the age that they inherit.\n\n" +
+			"If the change keeps any rows for longer than before, a warning names the old and the new retention.",
 		Args: cobra.ExactArgs(1),
 	}
 	tg := newTarget(cmd.Flags())

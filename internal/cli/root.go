@@ -40,6 +40,7 @@ type app struct {
 	writersIn        *node.Config // see chooseServer
 	warnedOverQuota  atomic.Bool
 	warnedIncomplete atomic.Bool
+	warnedLonger     atomic.Bool
 	warnedNoSeverity atomic.Bool
 	warnedUncertain  atomic.Bool
 	hint             *topicHint // may be nil

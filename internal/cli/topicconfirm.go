@@ -132,3 +132,31 @@ func dueInTopic(ctx context.Context, c *client.Client, t *client.Topic, changed 
 	}
 	return due, nil
 }
+
+// alterTopic warns if the topic then keeps its records for longer, as it can after a reset or with compaction.
+func (a *kafkaCommands) alterTopic(ctx context.Context, c *client.Client, name string, change client.TopicChange) (client.Topic, error) {
+	names := change.Configs + "," + change.Reset
+	if !strings.Contains(names, "retention.") && !strings.Contains(names, topic.PolicyConfig) {
+		return c.AlterTopic(ctx, name, change)
+	}
+	before, unknown := c.DescribeTopic(ctx, name) // the token may lack the view scope
+	after, err := c.AlterTopic(ctx, name, change)
+	if err != nil {
+		return after, err
+	}
+	kept := func(t *client.Topic) string {
+		if text := topicRetention(t); text != "-" {
+			return text
+		}
+		return "forever"
+	}
+	oldAge, oldBytes := topicLimits(before.Configs)
+	age, bytes := topicLimits(after.Configs)
+	switch larger := oldBytes >= 0 && (bytes < 0 || bytes > oldBytes); {
+	case unknown != nil:
+		a.warnLongerRetention(fmt.Sprintf("the retention of topic %s is now %s, which may be longer than before", name, kept(&after)))
+	case age > oldAge || larger:
+		a.warnLongerRetention(fmt.Sprintf("this lengthens the retention of topic %s from %s to %s", name, kept(&before), kept(&after)))
+	}
+	return after, nil
+}

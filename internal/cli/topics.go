@@ -109,7 +109,7 @@ func (a *kafkaCommands) topicsAlter() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			t, err := c.AlterTopic(cmd.Context(), args[0], change)
+			t, err := a.alterTopic(cmd.Context(), c, args[0], change)
 			if err != nil {
 				return err
 			}

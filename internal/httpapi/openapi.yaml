@@ -637,7 +637,7 @@ paths:
           schema: {type: string}
         - name: idle
           in: query
-          description: Delete each whole stream once nothing has been appended to it for this long, such as 7d. Kafka partitions are kept.
+          description: Delete each whole stream once nothing has been appended to it for this long, such as 7d. Kafka partitions are kept, so the rule is refused if it would replace the age that they inherit.
           schema: {type: string}
         - $ref: "#/components/parameters/dryRun"
       responses:
@@ -2023,6 +2023,7 @@ components:
         prefix: {type: string}
         age: {type: string}
         idle: {type: string}
+        warning: {type: string, description: Present if the change keeps rows for longer than before. It names the old and the new retention.}
         expiring:
           description: In a dry run, an estimate of what would expire now.
           type: object

@@ -20,6 +20,8 @@ type RetentionRule struct {
 	Idle   string `json:"idle,omitempty"`
 	// Expiring is set by a dry run.
 	Expiring *streamops.Expiring `json:"expiring,omitempty"`
+	// Warning is set if the change keeps rows for longer than before.
+	Warning string `json:"warning,omitempty"`
 }
 
 func ruleOut(r catalog.Rule) RetentionRule {
@@ -96,13 +98,20 @@ func (s *server) changeRule(w http.ResponseWriter, r *http.Request) (out Retenti
 		}
 		change.Age, change.Idle, out = rule.Age, rule.Idle, ruleOut(rule)
 	}
-	switch dryRun, err := boolParam(q, "dry_run"); {
-	case err != nil:
+	dryRun, err := boolParam(q, "dry_run")
+	if err != nil {
 		return out, err
-	case dryRun:
-		expiring, err := s.session(w, r).PreviewRule(r.Context(), change)
+	}
+	session := s.session(w, r)
+	longer, err := session.RuleLengthening(r.Context(), change)
+	if err != nil {
+		return out, err
+	}
+	out.Warning = longer.String()
+	if dryRun {
+		expiring, err := session.PreviewRule(r.Context(), change)
 		out.Expiring = &expiring
 		return out, err
 	}
-	return out, s.session(w, r).ChangeRule(r.Context(), change)
+	return out, session.ChangeRule(r.Context(), change)
 }

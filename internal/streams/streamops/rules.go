@@ -108,16 +108,16 @@ func ParseIdle(text string) (time.Duration, error) {
 	return idle, nil
 }
 
-// checkIdleRule refuses an idle rule that names only topics.
-func (m *Manager) checkIdleRule(ctx context.Context, prefix string) error {
+// checkIdleRule refuses an idle rule that names only topics, or that would end their expiry.
+func (m *Manager) checkIdleRule(ctx context.Context, c RuleChange, rules catalog.PrefixRules) error {
 	topics, err := topic.LoadPrefix(ctx, m.state)
 	if err != nil {
 		return err
 	}
-	if topics != "" && strings.HasPrefix(prefix, string(topics)) {
-		return fmt.Errorf("%w: prefix %q belongs to Kafka topics, which an idle rule never deletes; set an age, or the topic's retention.ms", ErrInvalid, prefix)
+	if topics != "" && strings.HasPrefix(c.Prefix, string(topics)) {
+		return fmt.Errorf("%w: prefix %q belongs to Kafka topics, which an idle rule never deletes; set an age, or the topic's retention.ms", ErrInvalid, c.Prefix)
 	}
-	return nil
+	return checkTopicsKeepTheirAge(c, newRuleEdit(rules).Rules, topics)
 }
 
 // applyTo returns a changed copy of rules.
@@ -131,7 +131,7 @@ func (c RuleChange) applyTo(rules catalog.PrefixRules) (catalog.PrefixRules, err
 // gets that policy meanwhile also writes the rules, so the caller's update then conflicts.
 func (m *Manager) applyChecked(ctx context.Context, c RuleChange, rules catalog.PrefixRules) (catalog.PrefixRules, error) {
 	if c.Idle {
-		if err := m.checkIdleRule(ctx, c.Prefix); err != nil {
+		if err := m.checkIdleRule(ctx, c, rules); err != nil {
 			return nil, err
 		}
 	}
