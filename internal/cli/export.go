@@ -29,6 +29,7 @@ type exportFlags struct {
 	to, part, until string
 	server          string
 	columns         []string
+	published       bool
 }
 
 func (a *rowCommands) exportCommand() *cobra.Command {
@@ -43,8 +44,9 @@ func (a *rowCommands) exportCommand() *cobra.Command {
 			"--decode and --column add columns from the payload. A row that does not decode or fit keeps its payload, and the column error says why. " +
 			"With --decode otlp, the path of a --column starts with attributes, resource, scope_attributes or body.\n\n" +
 			"With --server, it needs only a token with the read scope, and exports the selected streams that the token may read.\n\n" +
-			"Only uploaded rows are exported, so the command first waits for the writers to upload the rest. " +
-			"Deletes and purges do not reach exported files. After a purge, the next run names the files that hold the purged rows.\n\n" + withoutCatalogHelp,
+			"Only uploaded rows are exported, so the command first waits for the writers to upload the rest. If some remain, it keeps its files and exits with 5.\n\n" +
+			"While files hold rows that were erased or purged, every run names them and exits with 3. --remove-erased deletes those rows from the files. " +
+			"Retention and other deletes do not reach exported files.\n\n" + withoutCatalogHelp,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.runExport(cmd, &f) },
 	}
@@ -58,12 +60,14 @@ func (a *rowCommands) exportCommand() *cobra.Command {
 	flags.StringVar(&f.to, "to", "", "the destination: a directory, or an s3://, minio://, azblob:// or gs:// URL")
 	flags.StringVar((*string)(&o.Format), "format", string(export.Parquet), "parquet or ndjson")
 	flags.StringVar((*string)(&o.Decode), "decode", "", "otlp writes OpenTelemetry log records as columns, such as service, severity, body and attributes")
-	flags.StringArrayVar(&f.columns, "column", nil, "add a column from JSON payloads, as PATH:TYPE or PATH:TYPE=NAME; the types are string, int64, float64, bool and timestamp; can be repeated")
+	flags.StringArrayVar(&f.columns, "column", nil, "add a column from JSON payloads, as PATH:TYPE or PATH:TYPE=NAME; the types are string, int64, float64, bool and timestamp; can be repeated up to "+strconv.Itoa(export.MaxColumns)+" times")
 	flags.StringVar((*string)(&o.PartitionBy), "partition-by", "", "day or hour: write folders such as day=2027-01-04/, by each row's time in UTC")
 	flags.StringVar(&f.part, "part", "1/1", "export part I of N, written I/N; parts divide the streams, and can share a --to or each have their own")
 	flags.StringVar(&o.SinceText, "since", "", "only rows at or after this time: a date, a time, or a duration such as 7d before the destination's first run")
 	flags.StringVar(&f.until, "until", "", "leave rows at or after this time to a later run: a date, a time, or a duration such as 1h before now")
 	flags.BoolVar(&o.SkipExpired, "skip-expired", false, "continue if rows expired, were deleted or were lost before they were exported, or if earlier files hold stale rows")
+	flags.BoolVar(&o.RemoveErased, "remove-erased", false, "permanently delete erased and purged rows from earlier files, by rewriting only the files that hold them")
+	flags.BoolVar(&f.published, "published", false, "succeed even if acknowledged rows are not uploaded yet; a later run adds them")
 	flags.StringVar((*string)(&o.MissingFile), "missing-file", "", "if an interrupted run's last file is missing: moved counts its rows as exported, and lost exports them again")
 	return cmd
 }
@@ -134,20 +138,46 @@ func (a *rowCommands) runExport(cmd *cobra.Command, f *exportFlags) (err error) 
 	o.Warn = func(message string) { fmt.Fprintf(a.err, "strandline: warning: %s\n", printable.Text(message)) }
 	result, err := export.Run(ctx, from.source, to, o)
 	report := exportReport{Report: result, Undecided: append([]string{}, result.Source.Undecided...), Unpublished: from.Unpublished}
-	hasFindings := errors.Is(err, export.ErrRowsLost) || errors.Is(err, export.ErrStale)
-	if a.json && hasFindings {
-		err = errors.Join(err, a.printJSON(report))
-	}
-	if hasFindings && slices.ContainsFunc(report.Expired, exportsource.Loss.MayBeRecoverable) {
-		o.Warn("rows that are marked as lost may be recoverable, and an export never returns to rows that it has skipped; see strandline status first")
-	}
-	if err != nil {
-		return explainExportError(fmt.Errorf("export to %s: %w", to.Name(), err))
-	}
-	if len(report.Unpublished) > 0 {
+	if err = a.finishExport(to.Name(), report, err); f.published && errors.Is(err, errNotUploaded) {
 		fmt.Fprintln(a.err, "strandline: note: a writer may have rows that are not uploaded yet; a later run adds them")
+		return nil
 	}
-	return a.printExport(to.Name(), report)
+	return err
+}
+
+var errNotUploaded = errors.New("acknowledged rows may be missing, because they are not uploaded yet")
+
+// finishExport prints the report of a run, and returns the command's error.
+func (a *rowCommands) finishExport(to string, report exportReport, err error) error {
+	stopped := errors.Is(err, export.ErrRowsLost) || errors.Is(err, export.ErrStale)
+	switch {
+	case stopped && a.json:
+		err = errors.Join(err, a.printJSON(report))
+	case stopped:
+		a.printCleaned(report)
+	case err == nil, errors.Is(err, export.ErrErased):
+		if err := a.printExport(to, report); err != nil {
+			return err
+		}
+	}
+	if stopped && slices.ContainsFunc(report.Expired, exportsource.Loss.MayBeRecoverable) {
+		a.warnf("rows that are marked as lost may be recoverable, and an export never returns to rows that it has skipped; see strandline status first")
+	}
+	var incomplete error
+	if len(report.Unpublished) > 0 {
+		incomplete = fmt.Errorf("%w (shards %v); the files are kept, so check the writers with strandline status and run the same command again, or pass --published",
+			errNotUploaded, report.Unpublished)
+	}
+	if err == nil && incomplete != nil {
+		return &exitError{code: exitUnavailable, err: fmt.Errorf("export to %s: %w", to, incomplete)}
+	}
+	if err == nil {
+		return nil
+	}
+	if incomplete != nil && errors.Is(err, export.ErrErased) {
+		a.warnf("%v", incomplete)
+	}
+	return explainExportError(fmt.Errorf("export to %s: %w", to, err), report.Stale)
 }
 
 // openExportSource indexes only the selected streams, if it reads without the catalog.
@@ -198,8 +228,30 @@ func (a *rowCommands) flushWriter(ctx context.Context, t *tier, caller *callerFl
 	return err == nil
 }
 
-func explainExportError(err error) error {
+// erasedAdvice names the next step for each kind of file that a run has listed.
+func erasedAdvice(findings []export.Stale) string {
+	var steps []string
+	has := func(certainty exportsource.Certainty) bool {
+		return slices.ContainsFunc(findings, func(s export.Stale) bool {
+			return s.Certainty == certainty && (s.Cause == exportsource.Erased || s.Cause == exportsource.Purged)
+		})
+	}
+	if has(exportsource.Certain) {
+		steps = append(steps, "to delete those rows from the files, run the same command with --remove-erased")
+	}
+	if has(exportsource.Possible) {
+		steps = append(steps, "put the unchecked files back, or delete those rows from them yourself and pass --skip-expired")
+	}
+	return strings.Join(steps, "; ")
+}
+
+func explainExportError(err error, findings []export.Stale) error {
+	stopped := errors.Is(err, export.ErrRowsLost) || errors.Is(err, export.ErrStale)
 	switch {
+	case errors.Is(err, export.ErrErased) && stopped:
+		return &exitError{code: exitDamage, err: fmt.Errorf("%w, as listed above; %s; to accept the other findings, pass --skip-expired", err, erasedAdvice(findings))}
+	case errors.Is(err, export.ErrErased):
+		return &exitError{code: exitDamage, err: fmt.Errorf("%w, as listed above; %s", err, erasedAdvice(findings))}
 	case errors.Is(err, export.ErrRowsLost):
 		return fmt.Errorf("%w, as listed above; to continue without them, pass --skip-expired", err)
 	case errors.Is(err, export.ErrStale):
@@ -237,7 +289,7 @@ func (a *rowCommands) printExport(to string, r exportReport) error {
 	if open := r.Undecided; len(open) > 0 {
 		fmt.Fprintf(a.err, "strandline: note: stopped at an open transaction in %s, such as %q; a later run continues there\n", countOf(len(open), "stream"), open[0])
 	}
-	if r.Source.Streams == 0 && r.TotalRows == 0 {
+	if r.Source.Streams == 0 && r.TotalRows == 0 && r.RemovedRows == 0 {
 		note := "no stream with uploaded rows was selected; see strandline streams"
 		if r.Source.InOtherParts > 0 {
 			note = "all selected streams belong to other parts"
@@ -247,6 +299,7 @@ func (a *rowCommands) printExport(to string, r exportReport) error {
 	if a.json {
 		return a.printJSON(r)
 	}
+	a.printCleaned(r)
 	added := "No new rows for " + to
 	if r.Rows > 0 {
 		added = fmt.Sprintf("Exported %s in %s (%s) to %s", countOf(r.Rows, "row"), countOf(len(r.Files), "file"), bytesText(r.Bytes), to)
@@ -256,4 +309,10 @@ func (a *rowCommands) printExport(to string, r exportReport) error {
 	}
 	_, err := fmt.Fprintf(a.out, "%s. Total so far: %s in %s.\n", added, countOf(r.TotalRows, "row"), countOf(r.TotalFiles, "file"))
 	return written(err)
+}
+
+func (a *rowCommands) printCleaned(r exportReport) {
+	if r.RemovedRows > 0 {
+		fmt.Fprintf(a.out, "Deleted %s from %s.\n", countOf(r.RemovedRows, "erased or purged row"), countOf(len(r.CleanedFiles), "file"))
+	}
 }

@@ -142,3 +142,30 @@ func TestExportThroughAServer(t *testing.T) {
 	export("root", all, "--dir", dir).want(t, exitOK, "No new rows")
 	export("team", own).want(t, exitUnavailable)
 }
+
+func TestExportAfterACrashFails(t *testing.T) {
+	if testing.Short() {
+		t.Skip("kills a process")
+	}
+	t.Parallel()
+	dir, out := t.TempDir(), t.TempDir()
+	up := startChild(t, buildBinary(t), dir, "--shards", "1", "--segment-age", "1h")
+	cli(t, "1", "append", "a", "--ack", "shared", "--server", up.url).want(t, exitOK)
+	cli(t, "2", "append", "a", "--ack", "local", "--server", up.url).want(t, exitOK)
+	cli(t, "3", "append", "new", "--ack", "local", "--server", up.url).want(t, exitOK)
+	_ = up.kill() // it reports the signal
+	export := func(args ...string) result {
+		return cli(t, "", with([]string{"export", "--prefix", "a", "--dir", dir, "--to", out}, args...)...)
+	}
+	export().want(t, exitUnavailable, "1 row", "--published")
+	export("--json").want(t, exitUnavailable, `"unpublished"`)
+	export("--published").want(t, exitOK)
+	wantExported(t, out, "1")
+	cli(t, "", "export", "--prefix", "new", "--dir", dir, "--to", t.TempDir()).want(t, exitUnavailable)
+	reader := start(t, "reader", "--dir", dir, "--http", "127.0.0.1:0")
+	cli(t, "", "export", "--prefix", "a", "--server", reader.url, "--to", out).want(t, exitUnavailable, "--published")
+
+	startUp(t, dir)
+	export().want(t, exitOK)
+	wantExported(t, out, "1 2")
+}

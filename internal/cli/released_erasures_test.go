@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -65,7 +66,8 @@ func TestReleasedErasures(t *testing.T) {
 				for name, check := range map[string]func(*dataSet, *testing.T){
 					"restart": (*dataSet).restartErasures, "lost catalog": (*dataSet).recoverErasures,
 					"pending receipt": (*dataSet).completeErasure, "idle rules": (*dataSet).checkIdleRules,
-					"typed exports": (*dataSet).checkTypedExports, "snapshot": (*dataSet).restoreErasures,
+					"erased rows in an export": (*dataSet).cleanExport,
+					"typed exports":            (*dataSet).checkTypedExports, "snapshot": (*dataSet).restoreErasures,
 				} {
 					t.Run(name, func(t *testing.T) {
 						t.Parallel()
@@ -182,6 +184,25 @@ func (d *dataSet) typedExportArgs(format string) []string {
 // ordersExportArgs names an export that has the row of the pending erasure.
 func (d *dataSet) ordersExportArgs() []string {
 	return d.args("export", "--prefix", ordersStream, "--format", "ndjson", "--to", filepath.Join(d.dir, "orders-export"), "--json")
+}
+
+// cleanExport removes a row that the release has left in a file.
+func (d *dataSet) cleanExport(t *testing.T) {
+	const file = "part-0001-of-0001-00000001.ndjson"
+	cli(t, "", d.ordersExportArgs()...).want(t, exitDamage, `"erased"`, file)
+	cli(t, "", with(d.ordersExportArgs(), "--remove-erased")...).want(t, exitOK, `"removed_rows": 1,`, file)
+	cli(t, "", d.ordersExportArgs()...).want(t, exitOK)
+	lines, err := os.ReadFile(filepath.Join(d.dir, "orders-export", file))
+	stopOnError(t, err)
+	var payloads []string
+	for line := range bytes.Lines(lines) {
+		var row struct{ Payload string }
+		stopOnError(t, json.Unmarshal(line, &row))
+		payloads = append(payloads, row.Payload)
+	}
+	if !slices.Equal(payloads, strings.Fields(remainingOrders)) {
+		t.Errorf("the file has %q, want %q", payloads, remainingOrders)
+	}
 }
 
 // checkTypedExports continues from the release's checkpoints, which cover two of the three rows.

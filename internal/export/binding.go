@@ -60,6 +60,9 @@ func bind(ctx context.Context, from Source, to Destination, o Options) (binding,
 		if !o.Until.IsZero() && o.Until.Before(o.Since) {
 			return wanted, node.Usagef("--until is before --since; swap them")
 		}
+		if len(o.Columns) > MaxColumns { // an export that has begun cannot change its columns
+			return wanted, node.Usagef("--column is given %d times, and the limit is %d; query the other fields in the column payload, or export them to a second destination", len(o.Columns), MaxColumns)
+		}
 		// This also keeps a misspelled topic from claiming the destination.
 		start, err := from.Start(ctx, wanted.query(o))
 		if err != nil {

@@ -3,6 +3,7 @@ package export
 import (
 	"context"
 	"errors"
+	"io"
 	"os"
 	"slices"
 
@@ -136,4 +137,58 @@ func (b *bucket) stagedIDs(ctx context.Context, names []string) (map[string][]st
 
 func (b *bucket) discard(ctx context.Context, name, id string) error {
 	return b.store.Abort(ctx, name, id)
+}
+
+func (b *bucket) open(ctx context.Context, name string) (*dataFile, error) {
+	info, err := b.store.Head(ctx, name)
+	if err != nil {
+		return nil, outcome(err)
+	}
+	object := &objectReader{ctx: ctx, store: b.store, name: name, etag: info.ETag}
+	return &dataFile{ReaderAt: io.NewSectionReader(object, 0, info.Size), Closer: io.NopCloser(nil), size: info.Size, version: info.ETag}, nil
+}
+
+// objectReader reads ranges of one version of an object.
+type objectReader struct {
+	ctx        context.Context
+	store      *objstore.Store
+	name, etag string
+}
+
+func (o *objectReader) ReadAt(p []byte, offset int64) (int, error) {
+	if len(p) == 0 {
+		return 0, nil
+	}
+	info, err := o.store.ReadInto(o.ctx, o.name, offset, p)
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, objstore.ErrRange) {
+		return 0, errFileChanged
+	}
+	if err != nil {
+		return 0, err
+	}
+	if info.ETag != o.etag {
+		return 0, errFileChanged
+	}
+	return len(p), nil
+}
+
+func (b *bucket) replace(ctx context.Context, name string, file staged, version string) error {
+	var condition objstore.PutOptions
+	if b.store.Capabilities().ConditionalComplete {
+		condition.IfMatch = version
+	} else if _, err := b.size(ctx, name); err != nil { // a file that was moved away must not return
+		return err
+	}
+	return outcome(retry(ctx, func(ctx context.Context) error {
+		_, err := b.store.Driver().Complete(ctx, name, file.ID, file.uploadParts(), condition)
+		return err
+	}))
+}
+
+func (b *bucket) remove(ctx context.Context, name string) error {
+	results, err := b.store.Delete(ctx, []string{name})
+	if err != nil {
+		return err
+	}
+	return results[0].Err
 }

@@ -26,6 +26,7 @@ type checkpoint struct {
 	Rows    int64           `json:"rows"`
 	Cursor  json.RawMessage `json:"cursor,omitempty"`
 	Pending *commit         `json:"pending,omitempty"`
+	Erased  erasedRows      `json:"erased,omitzero"`
 
 	// The other fields are set only with partitioning.
 
@@ -142,9 +143,9 @@ func (l *ledger) reserve(ctx context.Context, folders []string) error {
 	return l.save(ctx)
 }
 
-// discardAbandoned deletes what earlier runs staged for the next files. No file may be pending.
+// discardAbandoned deletes what earlier runs staged for the next files, or for a rewrite. No file may be pending.
 func (l *ledger) discardAbandoned(ctx context.Context) error {
-	var names []string
+	names := l.state.Erased.rewrittenNames()
 	if l.partitionBy == "" {
 		names = append(names, l.nextFile(0, ""))
 	}

@@ -14,6 +14,7 @@ type commit struct {
 	// More has the files of further partitions. Their numbers follow the first one's.
 	More    []pendingFile   `json:"more,omitempty"`
 	Streams []byte          `json:"streams,omitempty"` // of all files; see streamList
+	Spans   spans           `json:"spans,omitempty"`   // also of all files
 	Cursor  json.RawMessage `json:"cursor"`
 }
 
@@ -197,7 +198,7 @@ func missingError(files []publication) error {
 // confirm moves the state past the pending files, without saving it. If all are lost, the next files take their numbers.
 func (l *ledger) confirm(ctx context.Context, files []publication) error {
 	c := l.state.Pending
-	list := streamList{Streams: c.Streams}
+	list := streamList{Streams: c.Streams, Spans: c.Spans}
 	var lostFolders []string
 	var rows int64
 	var last string

@@ -1,6 +1,7 @@
 package export
 
 import (
+	"bytes"
 	"fmt"
 	"math"
 	"strings"
@@ -126,7 +127,15 @@ func (d *deriver) derive(rows []exportsource.Row) {
 	}
 }
 
+// maxProblemBytes ends the list of a row's problems, which could otherwise be far longer than the row.
+const maxProblemBytes = 1 << 10
+
 func (d *deriver) addProblem(texts ...string) {
+	const more = "; and more"
+	if len(d.problem) >= maxProblemBytes {
+		d.problem = append(bytes.TrimSuffix(d.problem, []byte(more)), more...)
+		return
+	}
 	if len(d.problem) > 0 {
 		d.problem = append(d.problem, "; "...)
 	}

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -52,15 +53,20 @@ func derivedOf(t *testing.T, table Table, row exportsource.Row) (columns string,
 	return strings.Join(list, " "), string(line["payload"]) != "null" || string(line["payload_base64"]) != "null"
 }
 
-func jsonTable(t testing.TB) Table {
-	return tableOf(t, "", "n:int", "c.id:string", "f:float", "b:bool", "at:timestamp")
-}
+var jsonColumns = []string{"n:int", "c.id:string", "f:float", "b:bool", "at:timestamp"}
+
+func jsonTable(t testing.TB) Table { return tableOf(t, "", jsonColumns...) }
 
 func TestColumnsFromJSON(t *testing.T) {
 	deep := strings.Repeat("[", 100) + strings.Repeat("]", 100)
 	// An error is compared only as far as it is given here.
 	for payload, want := range map[string]string{
 		`{"n":9223372036854775807,"c":{"id":"é\n"},"f":2,"b":false}`: `n=9223372036854775807 c_id="é\u000a" f=2.0 b=false`,
+
+		`{"n":"71","c":{"id":71},"f":"71"}`:           `n=71 c_id="71" f=71.0`,
+		`{"n":"-9223372036854775808","f":"19.90"}`:    `n=-9223372036854775808 f=19.9`,
+		`{"n":"\u0037","c":{"id":1.50},"f":"-1e-3"}`:  `n=7 c_id="1.50" f=-0.001`,
+		`{"c":{"id":123456789012345678901234567890}}`: `c_id="123456789012345678901234567890"`,
 
 		`{"n":null,"c":null,"other":1}`:                ``,
 		`{"c":{"id":""}}`:                              `c_id=""`,
@@ -89,10 +95,19 @@ func TestColumnsFromJSON(t *testing.T) {
 		`{"at":"999999999"}`:                 `at="2001-09-09T01:46:39.000000000Z"`,
 		`{"at":0}`:                           `at="1970-01-01T00:00:00.000000000Z"`,
 		`{"n":1.5}`:                          `error="n: `,
-		`{"n":"1"}`:                          `error="n: `,
+		`{"n":"007"}`:                        `error="n: `,
+		`{"n":"1e3"}`:                        `error="n: `,
+		`{"n":"+1"}`:                         `error="n: `,
+		`{"n":""}`:                           `error="n: `,
+		`{"n":"9223372036854775808"}`:        `error="n: `,
+		`{"f":"9007199254740993"}`:           `error="f: `,
+		`{"f":"0.12345678901234567890"}`:     `error="f: `,
+		`{"f":"NaN"}`:                        `error="f: `,
+		`{"f":"01.5"}`:                       `error="f: `,
+		`{"f":"1 "}`:                         `error="f: `,
 		`{"f":9007199254740993}`:             `error="f: `,
 		`{"b":1}`:                            `error="b: `,
-		`{"c":{"id":7}}`:                     `error="c.id: `,
+		`{"c":{"id":true}}`:                  `error="c.id: `,
 		`{"c":{"id":"\ud800"}}`:              `error="c.id: `,
 		"{\"c\":{\"id\":\"\xff\"}}":          `error="c.id: `,
 		`{"at":"2027-02-30T00:00:00Z"}`:      `error="at: `,
@@ -102,10 +117,27 @@ func TestColumnsFromJSON(t *testing.T) {
 		`[{"n":1}]`:                          `error="the payload`,
 		``:                                   `error="the payload`,
 	} {
-		got, kept := derivedOf(t, jsonTable(t), exportsource.Row{Payload: append([]byte{}, payload...)})
-		if matches := got == want || strings.Contains(want, "error=") && strings.HasPrefix(got, want); !matches || !kept {
-			t.Errorf("%s:\n got %s\nwant %s; the payload is kept: %v", payload, got, want, kept)
+		for _, table := range []Table{jsonTable(t), wideTable(t, "absent", 20, jsonColumns...)} {
+			got, kept := derivedOf(t, table, exportsource.Row{Payload: append([]byte{}, payload...)})
+			if matches := got == want || strings.Contains(want, "error=") && strings.HasPrefix(got, want); !matches || !kept {
+				t.Errorf("%s:\n got %s\nwant %s; the payload is kept: %v", payload, got, want, kept)
+			}
 		}
+	}
+}
+
+// wideTable adds numbered columns.
+func wideTable(t *testing.T, path string, count int, columns ...string) Table {
+	for i := range count {
+		columns = append(slices.Clip(columns), path+strconv.Itoa(i)+":string")
+	}
+	return tableOf(t, "", columns...)
+}
+
+func TestErrorOfManyColumnsIsShort(t *testing.T) {
+	got, _ := derivedOf(t, wideTable(t, "a.b", MaxColumns), exportsource.Row{Payload: []byte(`{"a":1}`)})
+	if len(got) > 2*maxProblemBytes || !strings.HasSuffix(got, `; and more"`) {
+		t.Errorf("the error has %d bytes: %.2000s", len(got), got)
 	}
 }
 
@@ -187,13 +219,15 @@ func TestOTLPColumns(t *testing.T) {
 			`dropped_attributes_count=1 scope_name="lib" scope_version="v1" scope_attributes="{\"s\":true}" scope_schema_url="su" ` +
 			`scope_dropped_attributes_count=2 resource_schema_url="ru" resource_dropped_attributes_count=3 attributes_http_status=9223372036854775807`: logRow(t, "web", everyLogField),
 
-		`severity="WARN" ` + empty + ` severity_text="warning"`:                  record(func(r plog.LogRecord) { r.SetSeverityText("warning") }),
-		`severity="loud" ` + empty + ` severity_text="loud"`:                     record(func(r plog.LogRecord) { r.SetSeverityText("loud") }),
-		`body="" ` + empty + ` body_type="string"`:                               record(func(r plog.LogRecord) { r.Body().SetStr("") }),
-		`body="/w==" ` + empty + ` body_type="bytes"`:                            record(func(r plog.LogRecord) { r.Body().SetEmptyBytes().Append(0xff) }),
-		`body="{\"user\":\"u\"}" ` + empty + ` body_type="map" body_user="u"`:    record(func(r plog.LogRecord) { r.Body().SetEmptyMap().PutStr("user", "u") }),
-		`service="late" attributes="{\"service.name\":\"late\"}" resource="{}"`:  record(func(r plog.LogRecord) { r.Attributes().PutStr("service.name", "late") }),
-		`body="{\"user\":1}" ` + empty + ` body_type="string" error="body.user:`: record(func(r plog.LogRecord) { r.Body().SetStr(`{"user":1}`) }),
+		`severity="WARN" ` + empty + ` severity_text="warning"`:                 record(func(r plog.LogRecord) { r.SetSeverityText("warning") }),
+		`severity="loud" ` + empty + ` severity_text="loud"`:                    record(func(r plog.LogRecord) { r.SetSeverityText("loud") }),
+		`body="" ` + empty + ` body_type="string"`:                              record(func(r plog.LogRecord) { r.Body().SetStr("") }),
+		`body="/w==" ` + empty + ` body_type="bytes"`:                           record(func(r plog.LogRecord) { r.Body().SetEmptyBytes().Append(0xff) }),
+		`body="{\"user\":\"u\"}" ` + empty + ` body_type="map" body_user="u"`:   record(func(r plog.LogRecord) { r.Body().SetEmptyMap().PutStr("user", "u") }),
+		`service="late" attributes="{\"service.name\":\"late\"}" resource="{}"`: record(func(r plog.LogRecord) { r.Attributes().PutStr("service.name", "late") }),
+		`body="{\"user\":1}" ` + empty + ` body_type="string" body_user="1"`:    record(func(r plog.LogRecord) { r.Body().SetStr(`{"user":1}`) }),
+
+		`attributes="{\"http.status\":\"200\"}" resource="{}" attributes_http_status=200`: record(func(r plog.LogRecord) { r.Attributes().PutStr("http.status", "200") }),
 
 		"body=\"a\uFFFD\" " + empty + ` body_type="string" error="the record has invalid`: record(func(r plog.LogRecord) { r.Body().SetStr("a\xff") }),
 

@@ -74,6 +74,22 @@ type Destination interface {
 	stagedIDs(ctx context.Context, names []string) (map[string][]string, error)
 	// discard deletes a staged file, if it exists.
 	discard(ctx context.Context, name, id string) error
+
+	// open returns a data file, or errAbsent. The file's reads use ctx.
+	open(ctx context.Context, name string) (*dataFile, error)
+	// replace puts a staged file in the place of a version of a data file, atomically. It fails with
+	// errChanged or errAbsent if that version or the staged file is gone.
+	replace(ctx context.Context, name string, file staged, version string) error
+	// remove deletes a data file, if it exists.
+	remove(ctx context.Context, name string) error
+}
+
+// dataFile is one version of a published file.
+type dataFile struct {
+	io.ReaderAt
+	io.Closer
+	size    int64
+	version string
 }
 
 // parallelCalls hides the latency of a destination from a commit of many files.

@@ -237,3 +237,55 @@ func (d *directory) discard(_ context.Context, name, id string) error {
 	}
 	return err
 }
+
+func fileVersion(info fs.FileInfo) string {
+	return fmt.Sprintf("%d-%d", info.Size(), info.ModTime().UnixNano())
+}
+
+func (d *directory) open(_ context.Context, name string) (*dataFile, error) {
+	// A killed process may not have synced its rewrite, and the caller is about to rely on it.
+	if err := syncDir(d.path(filepath.Dir(name))); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	f, err := os.Open(d.path(name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, errAbsent
+	}
+	if err != nil {
+		return nil, err
+	}
+	info, err := f.Stat()
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return &dataFile{ReaderAt: f, Closer: f, size: info.Size(), version: fileVersion(info)}, nil
+}
+
+// replace keeps the file's permissions, which its readers may need.
+func (d *directory) replace(_ context.Context, name string, file staged, version string) error {
+	info, err := os.Stat(d.path(name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return errAbsent
+	}
+	if err != nil {
+		return err
+	}
+	if fileVersion(info) != version {
+		return errChanged
+	}
+	from := d.stagedPath(name, file.ID)
+	if err := os.Chmod(from, info.Mode().Perm()); err != nil {
+		return err
+	}
+	if err := os.Rename(from, d.path(name)); err != nil {
+		return err
+	}
+	return d.sync(filepath.Dir(name))
+}
+
+func (d *directory) remove(_ context.Context, name string) error {
+	if err := os.Remove(d.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return d.sync(filepath.Dir(name))
+}

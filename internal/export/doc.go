@@ -13,5 +13,6 @@
 //
 // With partitioning, each step covers one file for every partition that got a row.
 //
-// The package never changes or deletes a data file. docs/internals/export.md describes the records.
+// A data file changes only if the user asks to remove its erased rows; see erased.go.
+// docs/internals/export.md describes the records.
 package export

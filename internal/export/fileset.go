@@ -23,6 +23,8 @@ const (
 	// writersBytes bounds the writers of spilled partitions, each of which takes at least minWriterBytes.
 	writersBytes   = 48 << 20
 	minWriterBytes = 6 << 20
+	// columnWriterBytes is what each --column adds to that.
+	columnWriterBytes = 64 << 10
 )
 
 // fileSet writes the files of one commit, one for each partition. An export without partitioning has one
@@ -30,6 +32,7 @@ const (
 type fileSet struct {
 	ledger    *ledger
 	fileBytes int64
+	columns   int // how many Options.Columns there are
 	newWriter func(stagingWriter) *fileWriter
 
 	partitions []*partition // in the order of their files
@@ -37,6 +40,7 @@ type fileSet struct {
 	latest     *partition
 	bytes      int64
 	streams    streamSet // only with partitioning
+	spans      spans
 	spill      spill
 }
 
@@ -52,10 +56,10 @@ type partition struct {
 	tally  tally
 }
 
-func newFileSet(l *ledger, fileBytes int64, newWriter func(stagingWriter) *fileWriter) *fileSet {
+func newFileSet(l *ledger, o *Options, newWriter func(stagingWriter) *fileWriter) *fileSet {
 	return &fileSet{
-		ledger: l, fileBytes: fileBytes, newWriter: newWriter, byPeriod: map[period]*partition{},
-		spill: spill{dir: l.to.spillDir(), maxBytes: int(min(spillBufferBytes, fileBytes/2))},
+		ledger: l, fileBytes: o.FileBytes, columns: len(o.Columns), newWriter: newWriter, byPeriod: map[period]*partition{},
+		spill: spill{dir: l.to.spillDir(), maxBytes: int(min(spillBufferBytes, o.FileBytes/2))},
 	}
 }
 
@@ -69,6 +73,7 @@ func (s *fileSet) add(ctx context.Context, row *exportsource.Row) error {
 	if by != "" {
 		s.streams.add(row.Stream)
 	}
+	s.spans.add(row)
 	p, size := s.latest, int64(row.Size())
 	p.bytes += size
 	s.bytes += size
@@ -136,7 +141,7 @@ func (s *fileSet) finish(ctx context.Context) (*commit, error) {
 	if err := s.spill.seal(); err != nil {
 		return nil, err
 	}
-	c := &commit{Streams: s.streams.encode()}
+	c := &commit{Streams: s.streams.encode(), Spans: s.spans}
 	if s.ledger.partitionBy == "" {
 		c.Streams = s.latest.writer.streams.encode()
 	}
@@ -156,7 +161,7 @@ func (s *fileSet) stageAll(ctx context.Context) error {
 	memory := semaphore.NewWeighted(writersBytes)
 	group, running := errgroup.WithContext(ctx)
 	for _, p := range s.partitions {
-		weight := min(minWriterBytes+3*p.bytes, writersBytes) // its rows, their pages and the upload
+		weight := min(minWriterBytes+int64(s.columns)*columnWriterBytes+3*p.bytes, writersBytes) // its rows, their pages and the upload
 		if err := memory.Acquire(running, weight); err != nil {
 			return cmp.Or(group.Wait(), err)
 		}

@@ -15,6 +15,8 @@ const (
 	batchBytes = 256 << 10
 	// batchRows ends a batch of tiny rows, which take more memory than their bytes.
 	batchRows = 1536
+	// batchCells lowers that for a table with many columns, each of which takes memory even if it is null.
+	batchCells = 32 * batchRows
 	// batchCount lets the source read on while the encoder writes a row group, and the reverse while a chunk is decoded.
 	batchCount = 24
 	// tableBatchCount is lower, because the derived columns of a batch can take several times its bytes.
@@ -79,6 +81,7 @@ type fileWriter struct {
 	format  Format
 	tally   tally // belongs to the goroutine while it runs
 
+	maxRows int // of a batch
 	filling *batch
 	free    chan *batch
 	full    chan *batch // nil while the goroutine is not running
@@ -88,6 +91,7 @@ type fileWriter struct {
 
 func newFileWriter(out stagingWriter, format Format, schema columns, table Table) *fileWriter {
 	w := &fileWriter{out: out, table: table, format: format, filling: &batch{}, free: make(chan *batch, batchCount)}
+	w.maxRows = min(batchRows, 1+batchCells/max(len(table.fields()), 1))
 	batches := batchCount
 	if table != (Table{}) {
 		batches = tableBatchCount
@@ -117,7 +121,7 @@ func (w *fileWriter) add(row *exportsource.Row) error {
 	}
 	w.filling.add(row)
 	w.filling.bytes += size
-	if w.filling.bytes < batchBytes && len(w.filling.rows) < batchRows {
+	if w.filling.bytes < batchBytes && len(w.filling.rows) < w.maxRows {
 		return nil
 	}
 	return w.send()

@@ -64,9 +64,12 @@ type Options struct {
 	// SinceText is Since as the user wrote it. A run with the first run's text uses the first run's time.
 	SinceText string
 
-	// SkipExpired continues after rows that were deleted before they were exported, and after ErrStale.
+	// SkipExpired continues after rows that were deleted before they were exported, and after ErrStale. It also
+	// accepts the files that may hold erased rows, but cannot be examined.
 	SkipExpired bool
-	MissingFile MissingFile
+	// RemoveErased rewrites the files that hold erased or purged rows.
+	RemoveErased bool
+	MissingFile  MissingFile
 
 	// FileBytes is the uncompressed size at which a file ends. The default is 256 MiB.
 	FileBytes int64

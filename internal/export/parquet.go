@@ -27,6 +27,8 @@ const (
 	writeBytes = 256 << 10
 	// tableWriteBytes is smaller, because each of a table's many columns takes at least one block.
 	tableWriteBytes = 32 << 10
+	// tablePagesBytes bounds the open pages of all derived columns together.
+	tablePagesBytes = 4 << 20
 )
 
 // The schemas use only what Spark reads: no nanoseconds, unsigned integers or version 2 encodings.
@@ -93,14 +95,15 @@ type parquetEncoder struct {
 }
 
 func newParquetEncoder(out io.Writer, schema columns, derived []field) *parquetEncoder {
-	blockBytes := writeBytes
+	blockBytes, openBytes := writeBytes, pageBytes
 	if len(derived) > 0 {
-		blockBytes = tableWriteBytes
+		openBytes = min(pageBytes, tablePagesBytes/len(derived))
+		blockBytes = min(tableWriteBytes, openBytes)
 	}
 	options := []parquet.WriterOption{
 		parquet.Compression(&fastSnappy{}), parquet.DataPageVersion(1), parquet.DataPageStatistics(false),
 		parquet.DefaultEncodingFor(parquet.ByteArray, &parquet.Plain), parquet.WriteBufferSize(0),
-		parquet.PageBufferSize(pageBytes), parquet.ColumnPageBuffers(parquet.NewChunkBufferPool(blockBytes)),
+		parquet.PageBufferSize(openBytes), parquet.ColumnPageBuffers(parquet.NewChunkBufferPool(blockBytes)),
 	}
 	// The bounds of these columns would copy values of any size into the footer.
 	for _, column := range []string{"payload", "key", "headers.list.element.key", "headers.list.element.value"} {

@@ -137,6 +137,7 @@ func TestFindingsNameFilesInTheirFolders(t *testing.T) {
 		}
 		check := func(stream string, want ...string) {
 			t.Helper()
+			o.SkipExpired = true
 			report, err := Run(t.Context(), &scripted{stale: []exportsource.Stale{{Cause: exportsource.Purged, Streams: []string{stream}}}}, s.to, o)
 			wantErr(t, err, nil)
 			var got []string

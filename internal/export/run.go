@@ -28,6 +28,9 @@ type Report struct {
 	Files []string `json:"files"`
 	// ErrorRows counts those of Rows that did not decode or fit.
 	ErrorRows int64 `json:"error_rows"`
+	// RemovedRows counts the erased and purged rows that this run took out of CleanedFiles. It deleted those that had no other.
+	RemovedRows  int64    `json:"removed_rows,omitempty"`
+	CleanedFiles []string `json:"cleaned_files,omitempty"`
 	// TotalRows and TotalFiles cover all runs of this part.
 	TotalRows  int64 `json:"total_rows"`
 	TotalFiles int64 `json:"total_files"`
@@ -84,18 +87,32 @@ func Run(ctx context.Context, from Source, to Destination, o Options) (Report, e
 	r := &run{options: o, ledger: l, report: newReport(b.Since)}
 	err = r.resume(ctx)
 	if err == nil {
-		err = r.copyRows(ctx, from, b.query(o))
+		err = r.update(ctx, from, b.query(o))
 	}
 	// Another process's work looks like an unknown file, or like an upload that disappeared.
-	unexpected := errors.Is(err, ErrDamaged) || errors.Is(err, ErrMissingFile) || errors.Is(err, objstore.ErrNotFound)
+	unexpected := errors.Is(err, ErrDamaged) || errors.Is(err, ErrMissingFile) || errors.Is(err, objstore.ErrNotFound) || errors.Is(err, errFileChanged)
 	if unexpected && l.superseded(ctx) {
 		err = ErrBusy
 	}
 	for _, message := range r.tally.warnings(o.Columns) {
 		o.Warn(message)
 	}
-	r.report.TotalRows, r.report.TotalFiles = l.state.Rows, l.state.Files-l.state.Lost
+	erased := &l.state.Erased
+	r.report.TotalRows, r.report.TotalFiles = l.state.Rows-erased.Rows, l.state.Files-l.state.Lost-int64(len(erased.Emptied))
 	return r.report, err
+}
+
+// update checks the earlier files even if a finding stops the export, as a purged topic does in every run.
+func (r *run) update(ctx context.Context, from Source, q exportsource.Query) error {
+	stop := r.copyRows(ctx, from, q)
+	if stop != nil && !errors.Is(stop, ErrStale) && !errors.Is(stop, ErrRowsLost) {
+		return stop
+	}
+	err := r.checkErased(ctx)
+	if errors.Is(err, ErrErased) && stop != nil {
+		return fmt.Errorf("%w, and %w", err, stop)
+	}
+	return cmp.Or(err, stop)
 }
 
 // resume finishes or deletes what the previous run left, and loads its cursor.
@@ -133,7 +150,7 @@ func (r *run) resume(ctx context.Context) error {
 // checkLastFile warns a user who deleted the data files in order to start again.
 func (r *run) checkLastFile(ctx context.Context) error {
 	l := r.ledger
-	if l.state.Files == 0 {
+	if l.state.Files == 0 || l.state.Erased.covers(l.state.Files) {
 		return nil
 	}
 	_, err := l.to.size(ctx, l.lastFile())
@@ -172,6 +189,7 @@ func (r *run) copyRows(ctx context.Context, from Source, q exportsource.Query) (
 		SaveBytes: r.options.FileBytes,
 		Lost:      r.noteLosses,
 		Stale:     func(found []exportsource.Stale) error { return r.noteStale(ctx, found) },
+		Removed:   r.noteRemovals,
 		Progress:  r.options.Progress,
 	})
 	if err != nil {
@@ -227,7 +245,7 @@ func (r *run) addRow(ctx context.Context, row *exportsource.Row) error {
 	}
 	if r.files == nil {
 		format, schema, table := r.options.Format, r.columns(), r.options.Table()
-		r.files = newFileSet(r.ledger, r.options.FileBytes, func(out stagingWriter) *fileWriter {
+		r.files = newFileSet(r.ledger, &r.options, func(out stagingWriter) *fileWriter {
 			return newFileWriter(out, format, schema, table)
 		})
 	}

@@ -302,6 +302,14 @@ func (s stepped) stage(ctx context.Context, name string) (w stagingWriter, _ err
 	return w, err
 }
 
+func (s stepped) replace(ctx context.Context, name string, file staged, version string) error {
+	return s.around(func() error { return s.Destination.replace(ctx, name, file, version) })
+}
+
+func (s stepped) remove(ctx context.Context, name string) error {
+	return s.around(func() error { return s.Destination.remove(ctx, name) })
+}
+
 // exportWith exports four rows, runs event at one step, and reports whether the run had that step.
 func (s *site) exportWith(step int, event func() error) (reached bool, _ error) {
 	var steps atomic.Int64

@@ -19,7 +19,6 @@ type Stale struct {
 	Files []string `json:"files,omitempty"`
 }
 
-// noteStale continues after a purge, because later files are right whatever happens to the earlier ones.
 func (r *run) noteStale(ctx context.Context, found []exportsource.Stale) (refusal error) {
 	for _, finding := range found {
 		located, err := r.locate(ctx, finding)
@@ -29,7 +28,7 @@ func (r *run) noteStale(ctx context.Context, found []exportsource.Stale) (refusa
 		r.report.Stale = append(r.report.Stale, located...)
 		for _, stale := range located {
 			r.options.Warn(stale.Message)
-			if stale.Cause != exportsource.Purged && !r.options.SkipExpired {
+			if !r.options.SkipExpired {
 				refusal = ErrStale
 			}
 		}
@@ -40,7 +39,8 @@ func (r *run) noteStale(ctx context.Context, found []exportsource.Stale) (refusa
 // locate adds the files to a finding about some streams. It drops one that concerns no file, unless this part
 // would repeat the rows of another.
 func (r *run) locate(ctx context.Context, finding exportsource.Stale) (located []Stale, _ error) {
-	if finding.Cause == exportsource.Restored && r.ledger.state.Files == 0 {
+	concernsAnyFile := finding.Cause == exportsource.Restored || finding.Cause == exportsource.Erased
+	if concernsAnyFile && r.ledger.state.Files == 0 {
 		return nil, nil
 	}
 	if len(finding.Streams) == 0 {

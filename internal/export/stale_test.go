@@ -51,12 +51,12 @@ func TestFindingsNameTheFilesOfTheirStreams(t *testing.T) {
 				t.Errorf("%s %q: got %q, want the files %v", cause, stream, got, files)
 			}
 		}
-		check(exportsource.Purged, "a", nil, 1, 3)
+		check(exportsource.Purged, "a", ErrStale, 1, 3)
 		check(exportsource.Purged, "d", nil)
 		check(exportsource.Undeleted, "b", ErrStale, 1, 2)
 		check(exportsource.Undeleted, "d", nil)
 		s.remove(l.listName(2))
-		check(exportsource.Purged, "a", nil, 1, 3, 2)
+		check(exportsource.Purged, "a", ErrStale, 1, 3, 2)
 		check(exportsource.Undeleted, "d", ErrStale, 2)
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/klauspost/compress/s2"
 
@@ -63,6 +64,8 @@ type streamList struct {
 	Streams []byte `json:"streams,omitempty"` // from streamSet.encode
 	// Files has an entry for each number of a commit with partitioning.
 	Files []listedFile `json:"files,omitempty"`
+	// Spans is absent in the lists of release 0.7.0.
+	Spans spans `json:"spans,omitempty"`
 }
 
 // listedFile is zero for a lost file.
@@ -104,6 +107,80 @@ func (l *ledger) saveList(ctx context.Context, list streamList) error {
 	return err
 }
 
+// numberedFile is a data file. Its name has a pattern in place of a folder that is not known.
+type numberedFile struct {
+	Number int64  `json:"number"`
+	Name   string `json:"name"`
+}
+
+func (f numberedFile) hasName() bool { return !strings.Contains(f.Name, "*") }
+
+// listing is what the lists of streams know about one file.
+type listing struct {
+	numberedFile
+	// unlisted means that it has no readable list, and may have any stream.
+	unlisted bool
+	// streams are the wanted ones that it has.
+	streams []forgotten.NameHash
+	spans   spans // of its commit
+}
+
+// eachListing visits the confirmed files up to a number, except those that were lost or emptied.
+func (l *ledger) eachListing(ctx context.Context, through int64, wanted func(forgotten.NameHash) bool, visit func(listing)) error {
+	for number := int64(1); number <= through; {
+		list, _, err := readRecord[streamList](ctx, l.to, l.listName(number))
+		var files []listing
+		switch {
+		case errors.Is(err, errAbsent), errors.Is(err, ErrDamaged):
+			list = streamList{}
+			files = []listing{{numberedFile: numberedFile{number, l.partitionBy.anyFolderGlob() + l.fileName(number)}, unlisted: true}}
+		case err != nil:
+			return err
+		default:
+			files = l.listings(list, number, wanted)
+		}
+		for _, file := range files {
+			if !l.state.Erased.isEmptied(file.Number) {
+				visit(file)
+			}
+		}
+		number += int64(max(len(list.Files), 1))
+	}
+	return nil
+}
+
+// listings takes the number of the list's first file.
+func (l *ledger) listings(list streamList, first int64, wanted func(forgotten.NameHash) bool) (files []listing) {
+	var bits []int
+	var hashes []forgotten.NameHash
+	for i := range len(list.Streams) / hashBytes {
+		if h := forgotten.NameHash(binary.BigEndian.Uint64(list.Streams[i*hashBytes:])); wanted(h) {
+			bits, hashes = append(bits, i), append(hashes, h)
+		}
+	}
+	if len(list.Files) == 0 {
+		return []listing{{numberedFile: numberedFile{first, l.fileName(first)}, streams: hashes, spans: list.Spans}}
+	}
+	for i, listed := range list.Files {
+		if listed.Folder == "" {
+			continue
+		}
+		number := first + int64(i)
+		file := listing{numberedFile: numberedFile{number, listed.Folder + l.fileName(number)}, spans: list.Spans}
+		if len(bits) > 0 {
+			bitmap := list.bitmapOf(listed)
+			file.unlisted = bitmap == nil
+			for j, bit := range bits {
+				if !file.unlisted && bitmap[bit/8]>>(bit%8)&1 != 0 {
+					file.streams = append(file.streams, hashes[j])
+				}
+			}
+		}
+		files = append(files, file)
+	}
+	return files
+}
+
 // holders are the confirmed files that have rows of some streams.
 type holders struct {
 	files    []string
@@ -113,49 +190,16 @@ type holders struct {
 
 // findHolders reads the list of each confirmed commit.
 func (l *ledger) findHolders(ctx context.Context, streams []string) (found holders, _ error) {
-	wanted := make(map[forgotten.NameHash]string, len(streams))
+	names := make(map[forgotten.NameHash]string, len(streams))
 	for _, name := range streams {
-		wanted[forgotten.HashOf(name)] = name
+		names[forgotten.HashOf(name)] = name
 	}
-	for number := int64(1); number <= l.state.Files; {
-		list, _, err := readRecord[streamList](ctx, l.to, l.listName(number))
-		switch {
-		case errors.Is(err, errAbsent), errors.Is(err, ErrDamaged):
-			found.unlisted = append(found.unlisted, l.partitionBy.anyFolderGlob()+l.fileName(number))
-		case err != nil:
-			return found, err
-		default:
-			found.add(list, wanted, func(i int) string { return l.fileName(number + int64(i)) })
+	err := l.eachListing(ctx, l.state.Files, func(h forgotten.NameHash) bool { return names[h] != "" }, func(file listing) {
+		if file.unlisted {
+			found.unlisted = append(found.unlisted, file.Name)
+		} else if len(file.streams) > 0 {
+			found.files, found.example = append(found.files, file.Name), names[file.streams[0]]
 		}
-		number += int64(max(len(list.Files), 1))
-	}
-	return found, nil
-}
-
-// add notes the files of one list that have a wanted stream.
-func (h *holders) add(list streamList, wanted map[forgotten.NameHash]string, fileName func(i int) string) {
-	var indexes []int
-	var names []string
-	for i := range len(list.Streams) / hashBytes {
-		if name, ok := wanted[forgotten.NameHash(binary.BigEndian.Uint64(list.Streams[i*hashBytes:]))]; ok {
-			indexes, names = append(indexes, i), append(names, name)
-		}
-	}
-	if len(names) == 0 {
-		return
-	}
-	if len(list.Files) == 0 {
-		h.files, h.example = append(h.files, fileName(0)), names[0]
-	}
-	for i, file := range list.Files {
-		if file.Folder == "" {
-			continue
-		}
-		name, bitmap := file.Folder+fileName(i), list.bitmapOf(file)
-		if bitmap == nil {
-			h.unlisted = append(h.unlisted, name)
-		} else if held := slices.IndexFunc(indexes, func(bit int) bool { return bitmap[bit/8]>>(bit%8)&1 != 0 }); held >= 0 {
-			h.files, h.example = append(h.files, name), names[held]
-		}
-	}
+	})
+	return found, err
 }

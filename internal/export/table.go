@@ -47,6 +47,9 @@ func parseColumnType(name string) (ColumnType, bool) {
 	return "", false
 }
 
+// MaxColumns is how many of them keep an export within its memory.
+const MaxColumns = 500
+
 // Column is one --column.
 type Column struct {
 	Path string     `json:"path"`
@@ -218,8 +221,11 @@ func (t Table) fields() (fields []field) {
 	if t.Decode == DecodeOTLP {
 		fields = otlpFields()
 	}
-	for _, c := range t.Columns.list() {
+	columns := t.Columns.list()
+	for _, c := range columns {
 		fields = append(fields, field{name: c.Name, kind: c.Type})
 	}
-	return append(fields, field{name: errorName, kind: StringColumn, repeats: true})
+	// The errors of more columns combine to so many texts that their dictionary would have no bound.
+	const fewColumns = 8
+	return append(fields, field{name: errorName, kind: StringColumn, repeats: len(columns) <= fewColumns})
 }

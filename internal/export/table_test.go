@@ -2,6 +2,7 @@ package export
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -83,4 +84,19 @@ func FuzzParseColumn(f *testing.F) {
 			t.Errorf("%q became %+v, and then %+v", text, c, again)
 		}
 	})
+}
+
+func TestNewExportHasALimitOfColumns(t *testing.T) {
+	s, o := inBucket(t), twoRowsPerFile()
+	for i := range MaxColumns + 1 {
+		o.Columns = append(o.Columns, Column{Path: "n", Type: Int64Column, Name: fmt.Sprint("n", i)})
+	}
+	_, err := Run(t.Context(), s.source(1), s.to, o)
+	if _, refused := errors.AsType[*node.UsageError](err); !refused || !strings.Contains(err.Error(), "--column") {
+		t.Fatalf("got %v, want a refusal that names --column", err)
+	}
+	o.Columns = o.Columns[:MaxColumns]
+	_, err = Run(t.Context(), s.source(1), s.to, o)
+	wantErr(t, err, nil)
+	s.wantExactly(1)
 }

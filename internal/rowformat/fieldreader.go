@@ -7,14 +7,31 @@ import (
 
 var errNotObject = errors.New("the payload is JSON, but not an object")
 
-// FieldReader finds the values of several dotted paths in one pass over each JSON object.
-type FieldReader struct{ searches []fieldSearch }
+// fewPaths is how many paths are compared with every member. For more, a second pass with a map is faster.
+const fewPaths = 16
+
+// FieldReader finds the values of several dotted paths in each JSON object.
+type FieldReader struct {
+	searches []fieldSearch
+	// byName has the searches whose path can start with a member's name. It is nil for few paths.
+	byName map[string][]*fieldSearch
+}
 
 // NewFieldReader takes paths that CheckPath accepts.
 func NewFieldReader(paths []string) *FieldReader {
 	r := &FieldReader{}
 	for _, path := range paths {
 		r.searches = append(r.searches, fieldSearch{path: path, members: make(pathMembers, strings.Count(path, ".")+1)})
+	}
+	if len(paths) <= fewPaths {
+		return r
+	}
+	r.byName = map[string][]*fieldSearch{}
+	for i, name := range paths {
+		for end := len(name); end >= 0; end = strings.LastIndexByte(name, '.') {
+			name = name[:end]
+			r.byName[name] = append(r.byName[name], &r.searches[i])
+		}
 	}
 	return r
 }
@@ -28,7 +45,19 @@ func (r *FieldReader) Read(payload []byte, partition bool) bool {
 	if partition {
 		payload = withoutSchemaID(payload)
 	}
-	return scanObject(trimBOM(payload), r.searches)
+	object := trimBOM(payload)
+	if r.byName == nil {
+		return scanObject(object, r.searches)
+	}
+	if !scanObject(object, nil) {
+		return false
+	}
+	for name, value, rest := nextMember(object); value != nil; name, value, rest = nextMember(rest) {
+		for _, s := range r.byName[string(name)] {
+			s.offer(name, value)
+		}
+	}
+	return true
 }
 
 // WhyNoObject explains a payload that Read refused.

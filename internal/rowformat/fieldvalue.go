@@ -20,6 +20,9 @@ var (
 	errIntRange    = errors.New("the number is out of range for int64")
 	errFloatRange  = errors.New("the number is out of range for float64")
 	errInexact     = errors.New("float64 cannot hold the integer exactly")
+	errQuotedInt   = errors.New("the string is not a plain integer, such as 71")
+	errQuotedFloat = errors.New("the string is not a plain number, such as 7.1")
+	errRounded     = errors.New("float64 cannot hold all digits of the string")
 	errNotTime     = errors.New("the value is not a valid time, such as 2027-01-04T15:04:05Z, or a Unix time")
 	errShortTime   = errors.New("the string is neither a full date nor a Unix time of at least nine digits")
 	errTimeRange   = errors.New("the time is outside the years 1 to 9999")
@@ -48,8 +51,11 @@ func (f Field) wrongType(want string) error {
 	return errors.New("the value is " + f.kind() + ", not " + want)
 }
 
-// Text returns the content of a string. It points into f, or into what it appends to scratch.
+// Text returns the content of a string, or a number as it is written. It points into f, or into what it appends to scratch.
 func (f Field) Text(scratch *[]byte) ([]byte, error) {
+	if f.isNumber() {
+		return f, nil
+	}
 	if f[0] != '"' {
 		return nil, f.wrongType("a string")
 	}
@@ -98,8 +104,45 @@ func smallInteger(number []byte) (n int64, ok bool) {
 	return n, true
 }
 
-// Int64 accepts every spelling of an integer, such as 1.0 and 1e3.
+// quotedInt64 accepts only the text that the integer has itself, because an ID such as "007" or "1e3" is another one.
+func (f Field) quotedInt64() (int64, error) {
+	text := unquote(f)
+	n, err := strconv.ParseInt(string(text), 10, 64)
+	if errors.Is(err, strconv.ErrRange) {
+		return 0, errIntRange
+	}
+	var buffer [20]byte
+	if err != nil || !bytes.Equal(strconv.AppendInt(buffer[:0], n, 10), text) {
+		return 0, errQuotedInt
+	}
+	return n, nil
+}
+
+// quotedFloat64 accepts a JSON number whose value the float keeps, so that it prints as the same decimal.
+func (f Field) quotedFloat64() (float64, error) {
+	text := Field(unquote(f))
+	if len(text) == 0 || !text.isNumber() || isSpace(text[len(text)-1]) || !validJSON(text) {
+		return 0, errQuotedFloat
+	}
+	number, err := text.Float64()
+	if err != nil {
+		return 0, err
+	}
+	if !bytes.ContainsAny(text, ".eE") { // Float64 has checked that an integer is exact
+		return number, nil
+	}
+	var printed, want, got [32]byte
+	if !bytes.Equal(appendDecimal(want[:0], text), appendDecimal(got[:0], strconv.AppendFloat(printed[:0], number, 'e', -1, 64))) {
+		return 0, errRounded
+	}
+	return number, nil
+}
+
+// Int64 accepts every spelling of an integer, such as 1.0 and 1e3, and a string such as "71".
 func (f Field) Int64() (int64, error) {
+	if f[0] == '"' {
+		return f.quotedInt64()
+	}
 	if !f.isNumber() {
 		return 0, f.wrongType("an integer")
 	}
@@ -118,8 +161,12 @@ func (f Field) Int64() (int64, error) {
 	return n, nil
 }
 
-// Float64 returns the nearest float to a number with a fraction or an exponent. An integer must be exact.
+// Float64 returns the nearest float to a number with a fraction or an exponent. An integer must be
+// exact, and a string must lose no digit.
 func (f Field) Float64() (float64, error) {
+	if f[0] == '"' {
+		return f.quotedFloat64()
+	}
 	if !f.isNumber() {
 		return 0, f.wrongType("a number")
 	}

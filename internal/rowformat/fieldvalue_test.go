@@ -3,6 +3,7 @@ package rowformat
 import (
 	"encoding/json"
 	"math/big"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -15,6 +16,7 @@ func FuzzFieldsAgreeWithTheStandardLibrary(f *testing.F) {
 		`0`, `-0`, `-0.0`, `12`, `1.0`, `1e3`, `12e-1`, `1200E-2`, `9223372036854775807`, `9223372036854775808`, `-9223372036854775808`,
 		`9007199254740993`, `9007199254740993.0`, `9007199254740994`, `1e30`, `1e999`, `1e-999`, `0e999`, `true`, `[]`, `{}`,
 		`1799000000`, `1799000000123`, `1799000000123456`, `1799000000123456789`, `1799000000.5`, `"1799000000"`, `199901021504`,
+		`"71"`, `"007"`, `"-"`, `"19.90"`, `"1e3 "`,
 		`""`, `"é\n\u00e9\ud83d\ude00\\ud800"`, `"\ud800"`, `"\udc00\ufffd"`, `"\ufffd"`, "\"\xff\"",
 		`"2027-01-04T10:00:00.123456789+05:30"`, `"2027-01-04 10:00:00,5"`, `"2027-01-04 10:00:00 +0100"`, `"2027-02-30T10:00:00Z"`,
 	} {
@@ -34,8 +36,11 @@ func FuzzFieldsAgreeWithTheStandardLibrary(f *testing.F) {
 		}
 		text := ""
 		isString := json.Unmarshal(field, &text) == nil
+		if field.isNumber() {
+			text = string(field)
+		}
 		got, err := field.Text(new([]byte))
-		if fits := isString && !LossyJSON(field, text); fits != (err == nil) || fits && string(got) != text {
+		if fits := field.isNumber() || isString && !LossyJSON(field, text); fits != (err == nil) || fits && string(got) != text {
 			t.Errorf("%s as a string is %q, %v", field, got, err)
 		}
 		if !isString {
@@ -44,6 +49,14 @@ func FuzzFieldsAgreeWithTheStandardLibrary(f *testing.F) {
 		if at, err := field.Time(); err == nil {
 			if want, _, _ := timetext.ParseTime(text); !at.Equal(want) {
 				t.Errorf("%s as a time is %v, want %v", field, at, want)
+			}
+		}
+		if n, err := field.Int64(); isString && err == nil && strconv.FormatInt(n, 10) != text {
+			t.Errorf("%s as an integer is %d", field, n)
+		}
+		if number, err := field.Float64(); isString && err == nil {
+			if want, err := strconv.ParseFloat(text, 64); err != nil || number != want {
+				t.Errorf("%s as a float is %v", field, number)
 			}
 		}
 		_, exponent, _ := strings.Cut(strings.ToLower(text), "e")

@@ -18,14 +18,15 @@ import (
 type Cursor struct {
 	Chains []*chainCursor `json:"chains,omitempty"`
 	// Streams has the last row of each stream in the latest listing, so that a stream can be named after
-	// the catalog has forgotten it.
+	// the catalog has forgotten it. Its LiveFrom follows the purged rows that a read has reported.
 	Streams *table `json:"streams,omitempty"`
 	// Known is Streams as release 0.6.0 stored it.
 	Known map[string]segment.Pos `json:"known,omitempty"`
 	// Kafka means that Query.Prefix selects, or is likely to select, partitions of topics.
 	Kafka bool `json:"kafka,omitempty"`
 
-	// These are the purges, undeletes and restores that earlier runs have handled.
+	// These are the erasures, purges, undeletes and restores that earlier runs have handled.
+	Erasures        *erasureMark   `json:"erasures,omitempty"`
 	Purges          forgotten.Seen `json:"purges,omitempty"`
 	Undeletes       forgotten.Seen `json:"undeletes,omitempty"`
 	UndeletedTopics []string       `json:"undeleted_topics,omitempty"` // by ID

@@ -102,15 +102,14 @@ func (r *run) recordListing() {
 	}
 	r.cursor.Streams = merged(listed, slices.SortedFunc(maps.Values(postponed), byName))
 	r.cursor.Purges, r.cursor.Undeletes = r.purges.SeenAfter(r.cursor.Purges), r.undeletes.SeenAfter(r.cursor.Undeletes)
+	r.cursor.Erasures = new(r.erased)
 	r.cursor.Kafka = r.cursor.Kafka || r.hasPartitions
 	r.listing, r.gone = nil, nil
 }
 
 // remembered keeps the fields that a later run needs.
 func (r *run) remembered(e *entry) entry {
-	known, _ := r.cursor.Streams.get(e.Name)
-	purged := known.purged && known.Last == e.Last || e.Last.Less(r.purges.Before(e.Name))
-	return entry{Stream: catalog.Stream{Name: e.Name, Last: e.Last}, purged: purged}
+	return entry{Stream: catalog.Stream{Name: e.Name, Last: e.Last, LiveFrom: r.purges.Before(e.Name)}}
 }
 
 func byName(a, b entry) int { return strings.Compare(a.Name, b.Name) }

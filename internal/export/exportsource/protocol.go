@@ -10,7 +10,7 @@ import (
 
 // protocolVersion covers the requests, the messages and the fields of a Cursor. A server refuses any other,
 // because it would drop the fields that it does not know.
-const protocolVersion = 1
+const protocolVersion = 2
 
 // Transport sends a request to Serve, and yields its messages. It ends with an error unless it has yielded
 // all of them. A message is valid until the next one is requested.
@@ -50,6 +50,7 @@ type event struct {
 	Start    *Start        `json:"start,omitempty"`
 	Stale    []remoteStale `json:"stale,omitempty"`
 	Lost     []Loss        `json:"lost,omitempty"`
+	Removed  []Removal     `json:"removed,omitempty"`
 	// Kafka precedes the first row if the cursor has that field set.
 	Kafka    bool      `json:"kafka,omitempty"`
 	Progress *progress `json:"progress,omitempty"`

@@ -149,6 +149,8 @@ func (r *remoteRead) handle(e *event) error {
 		r.refusal = r.reportStale(e.Stale)
 	case e.Lost != nil:
 		r.refusal = r.reportLosses(e.Lost)
+	case e.Removed != nil && r.handler.Removed != nil:
+		return r.handler.Removed(e.Removed)
 	case e.Kafka:
 		r.cursor.Kafka = true
 	case e.Progress != nil && r.handler.Progress != nil:

@@ -144,7 +144,7 @@ func FuzzCallersRequest(f *testing.F) {
 		`{"chains":[{"epoch":1,"next":3,"streams":{"a":{"next":1}}}],"known":{"a":"1.2"}}`,
 		`{"chains":[null]}`, `{"chains":[{"next":1,"streams":{"a":null}}]}`, `{"chains":[{"next":1,"streams":{"":{"next":1}}}]}`, `{"streams":"AA=="}`,
 	} {
-		f.Add([]byte(`{"version":1,"step":"read","cursor":` + cursor + `}`))
+		f.Add([]byte(`{"version":2,"step":"read","cursor":` + cursor + `}`))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
 		req, err := parseRequest(body)

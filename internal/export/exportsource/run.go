@@ -21,6 +21,7 @@ import (
 type run struct {
 	frames           *coldload.Reader
 	indexed          bool
+	limited          bool
 	asOf             time.Time // the moment that the source shows
 	catalog          catalog.Catalog
 	session          *broker.Session
@@ -47,6 +48,7 @@ type run struct {
 	purges      forgotten.Purges // as of the listing
 	laterPurges forgotten.Purges // as of the latest loss
 	restored    []Stale
+	erased      erasureMark
 
 	ahead       selection.Ahead
 	beforePlans *txn.View
@@ -56,7 +58,7 @@ type run struct {
 func (s *Source) begin(ctx context.Context, q Query, c *Cursor) (*run, error) {
 	times := coldload.Bounds{Since: q.Since, Until: q.Until}
 	r := &run{
-		frames: s.frames, indexed: s.indexed, asOf: cmp.Or(s.asOf, time.Now().UTC()), catalog: s.catalog, query: q, cursor: c, minTime: times.MinTime(), maxTime: times.MaxTime(),
+		frames: s.frames, indexed: s.indexed, limited: s.limited, asOf: cmp.Or(s.asOf, time.Now().UTC()), catalog: s.catalog, query: q, cursor: c, minTime: times.MinTime(), maxTime: times.MaxTime(),
 		undecided: map[string]bool{}, packEvery: s.packEvery,
 	}
 	rows, err := s.catalog.Chains(ctx)

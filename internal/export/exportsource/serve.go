@@ -41,6 +41,7 @@ func Serve(ctx context.Context, session *broker.Session, body []byte, send func(
 	if err != nil {
 		return err
 	}
+	source.limited = !rights.Streams.Has("")
 	out := &response{send: send, rows: []byte{rowsMessage}}
 	if req.Step == stepPrepare {
 		unpublished, err := source.awaitSelected(ctx, selected)
@@ -134,7 +135,7 @@ func (divergedError) Is(kind error) bool { return kind == catalog.ErrForked }
 
 // listLosses reports what a Read would, if its handler refused at once.
 func (s *Source) listLosses(ctx context.Context, q Query, c *Cursor, h Handler) error {
-	h.Stale = func([]Stale) error { return nil }
+	h.Stale, h.Removed = func([]Stale) error { return nil }, nil
 	r, _, err := s.beginRead(ctx, q, c, h)
 	if err != nil {
 		return err
@@ -164,6 +165,7 @@ func (r *response) handler(c *Cursor, pageBytes int64) Handler {
 		},
 		Lost:     func(losses []Loss) error { return r.event(event{Lost: losses}) },
 		Stale:    r.stale,
+		Removed:  r.removed,
 		Progress: func(done, total uint64) { r.progress = &progress{done, total} },
 	}
 	if pageBytes > 0 {
@@ -194,6 +196,17 @@ func (r *response) stale(stale []Stale) error {
 		}
 	}
 	return r.event(event{Stale: found})
+}
+
+// removed keeps each message small, because a removal can have 64 KiB of positions.
+func (r *response) removed(removals []Removal) error {
+	const perMessage = 64
+	for some := range slices.Chunk(removals, perMessage) {
+		if err := r.event(event{Removed: some}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r *response) flush() error {

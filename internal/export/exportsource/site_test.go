@@ -126,6 +126,7 @@ type job struct {
 	saved    []byte
 	losses   []Loss
 	stale    []Stale
+	removals []Removal // of the last run
 	result   Result
 	onRow    func(*Row) error // errKilled ends the run after that row
 }
@@ -146,6 +147,7 @@ func (s *site) run(j *job) (rows int) {
 		time.Sleep(j.indexAge)
 	}
 	var err, afterRow error
+	j.removals = nil
 	j.result, err = source.Read(s.Counted(), j.Query, &c, Handler{
 		Row: func(r *Row) error {
 			rows++
@@ -162,6 +164,10 @@ func (s *site) run(j *job) (rows int) {
 		},
 		Stale: func(stale []Stale) error {
 			j.stale = append(j.stale, stale...)
+			return nil
+		},
+		Removed: func(removals []Removal) error {
+			j.removals = append(j.removals, removals...)
 			return nil
 		},
 		Progress: func(done, total uint64) {

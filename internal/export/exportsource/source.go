@@ -65,6 +65,9 @@ type Handler struct {
 	Lost func([]Loss) error
 	// Stale is called before any row, if rows of earlier reads no longer match the deployment.
 	Stale func([]Stale) error
+	// Removed is called before any row, and before Stale, if rows were erased or purged since the previous read.
+	// The cursor then passes them. It may be nil.
+	Removed func([]Removal) error
 	// Progress counts sequence numbers, including those of other streams. It may be nil.
 	Progress func(done, total uint64)
 
@@ -96,6 +99,8 @@ type Source struct {
 	// indexed means that the catalog is an index of a bucket or backup, which knows less about expired rows.
 	indexed bool
 	asOf    time.Time // of that index
+	// limited means that the caller must learn nothing about some streams.
+	limited bool
 
 	node    *node.Node      // nil on a server
 	caller  *broker.Session // nil elsewhere

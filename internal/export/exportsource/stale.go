@@ -18,6 +18,7 @@ const (
 	Undeleted          StaleCause = "undeleted"
 	Restored           StaleCause = "restored"
 	Purged             StaleCause = "purged"
+	Erased             StaleCause = "erased"
 )
 
 // Stale describes rows that were exported, and that the deployment no longer has.
@@ -45,7 +46,11 @@ func (r *run) reportChanges(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	stale := slices.Concat(r.restored, r.checkTopic(), missed, r.checkTransactions(), undeleted, r.checkPurges())
+	removed, err := r.reportRemovals(ctx)
+	if err != nil {
+		return err
+	}
+	stale := slices.Concat(r.restored, r.checkTopic(), missed, r.checkTransactions(), undeleted, removed)
 	var refusal error
 	if len(stale) > 0 {
 		refusal = r.handler.Stale(stale)

@@ -22,41 +22,6 @@ func ofStreams(cause StaleCause, streams map[Certainty][]string, messages map[Ce
 	return stale
 }
 
-// checkPurges reports each purge of a known stream once. Its message repeats no purged name.
-func (r *run) checkPurges() []Stale {
-	if r.purges.Empty() {
-		return nil
-	}
-	streams := map[Certainty][]string{}
-	for known := range r.cursor.Streams.all {
-		if certainty, purged := r.wasPurged(&known); purged && !known.purged {
-			streams[certainty] = append(streams[certainty], known.Name)
-		}
-	}
-	return ofStreams(Purged, streams, map[Certainty]string{
-		Certain:  "streams were purged after their rows were exported",
-		Possible: "streams were removed after their rows were exported, and may have been among many that were purged",
-	})
-}
-
-func (r *run) wasPurged(known *entry) (Certainty, bool) {
-	if known.Last.Less(r.purges.Before(known.Name)) {
-		return Certain, true
-	}
-	if !r.purges.MayHaveMissed(known.Name, r.cursor.Purges) {
-		return "", false
-	}
-	if _, gone := r.gone[known.Name]; !gone {
-		now, _ := r.listing.get(known.Name)
-		return Possible, known.Last.Less(now.LiveFrom) && known.Last.Less(now.Last)
-	}
-	belowHorizon := known.Last.Less(r.horizon.End(known.Name))
-	if belowHorizon && !known.Last.Less(r.horizon.UnpurgedEnd(known.Name)) {
-		return Certain, true
-	}
-	return Possible, belowHorizon
-}
-
 // checkUndeletes reports each undelete into a selected stream once. With Query.Topic, checkTopic does.
 func (r *run) checkUndeletes(ctx context.Context) ([]Stale, error) {
 	// An earlier run may have seen an announcement before its stream existed.

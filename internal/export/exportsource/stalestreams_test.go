@@ -2,13 +2,12 @@ package exportsource
 
 import (
 	"errors"
-	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/harness/sitetest"
-	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
 )
@@ -60,11 +59,14 @@ func TestPurgeIsReportedOnceAndIsNoLoss(t *testing.T) {
 				s.delete("a/2")
 				s.purge("a/1")
 				c.after(s)
-				s.wantStale(j, c.rows, "purged certain")
-				s.wantStaleStreams(j, "a/1")
-				s.wantStale(j, 0, "")
+				want := []string{"a/1 before 1.5"}
+				if strings.HasPrefix(name, "pending") { // a listed name can have had an earlier stream
+					want = append(want, "a/10 before 1.6")
+				}
+				s.wantRemoved(j, c.rows, want...)
+				s.wantRemoved(j, 0)
 				finish(s)
-				s.wantStale(j, 0, "")
+				s.wantRemoved(j, 0)
 				s.wantLosses(j, "")
 			})
 		})
@@ -80,7 +82,7 @@ func TestPurgeDuringARunIsNoLoss(t *testing.T) {
 		s.publish("a")
 		j := &job{onRow: func(*Row) error { s.purge("a"); return nil }}
 		s.wantStale(j, 1, "")
-		s.wantStale(j, 0, "purged certain")
+		s.wantRemoved(j, 0, "a before 2.2")
 		s.wantLosses(j, "")
 	})
 }
@@ -95,15 +97,8 @@ func TestPurgeAmongTooManyToRecord(t *testing.T) {
 		s.purge("purged")
 		s.Audit()
 		s.Audit()
-		var others []catalog.Stream
-		for i := 0; len(others) < 100; i++ {
-			if name := fmt.Sprint(i); forgotten.HashOf(name)>>56 == forgotten.HashOf("purged")>>56 {
-				others = append(others, catalog.Stream{Name: name})
-			}
-		}
-		s.Must(forgotten.RecordPurges(s.T.Context(), s.Cat, others))
-		s.wantStale(j, 0, "purged certain")
-		s.wantStaleStreams(j, "purged")
+		s.crowdOutPurge("purged")
+		s.wantRemoved(j, 0, "purged before 1.3")
 		s.wantLosses(j, "")
 	})
 }

@@ -44,6 +44,9 @@ func (r *run) startCursor(ctx context.Context) error {
 	if _, err := r.checkUndeletes(ctx); err != nil { // no file has their earlier rows
 		return err
 	}
+	if err := r.startErasures(ctx); err != nil {
+		return err
+	}
 	r.recordListing()
 	if r.query.Since.IsZero() {
 		return nil

@@ -26,10 +26,8 @@ const (
 	maxTableBytes = 1 << 30
 )
 
-const (
-	deletedFlag = 1 << iota
-	purgedFlag
-)
+// The flag 2, which release 0.7.0 sets for a reported purge, is ignored.
+const deletedFlag = 1
 
 var (
 	errBadTable   = errors.New("the list of streams is malformed or out of order")
@@ -39,8 +37,7 @@ var (
 // entry is a stream without its creation time.
 type entry struct {
 	catalog.Stream
-	purged bool   // all its rows are, and the export has reported that
-	extra  string // at most maxExtraBytes; see position.entry
+	extra string // at most maxExtraBytes; see position.entry
 }
 
 // table is a sorted list of streams that takes about a tenth of the memory of a map. It is safe for
@@ -69,9 +66,6 @@ func (t *table) add(e *entry) {
 	var flags uint64
 	if e.Deleted {
 		flags |= deletedFlag
-	}
-	if e.purged {
-		flags |= purgedFlag
 	}
 	header := len(t.data)
 	t.data = append(append(t.data, byte(shared), byte(len(e.Name)-shared), 0), e.Name[shared:]...)
@@ -120,7 +114,7 @@ func decodeEntry(name string, fields []byte) entry {
 	}
 	last, flags := segment.Pos{Epoch: segment.Epoch(next()), Seq: segment.Seq(next())}, next()
 	id, live := int64(next()), segment.Pos{Epoch: segment.Epoch(next()), Seq: segment.Seq(next())}
-	return entry{catalog.Stream{ID: id, Name: name, LiveFrom: live, Last: last, Deleted: flags&deletedFlag != 0}, flags&purgedFlag != 0, string(fields)}
+	return entry{catalog.Stream{ID: id, Name: name, LiveFrom: live, Last: last, Deleted: flags&deletedFlag != 0}, string(fields)}
 }
 
 // get returns the zero entry for a name that the table lacks.

@@ -13,7 +13,7 @@ import (
 func sampleTable(count int) (t *table, entries []entry) {
 	for i := range count {
 		pos := segment.Pos{Epoch: segment.Epoch(i % 3), Seq: segment.Seq(i * 128)}
-		entries = append(entries, entry{catalog.Stream{ID: int64(i), Name: fmt.Sprint("logs/", 2*i), Last: pos, LiveFrom: pos.Next(), Deleted: i%2 == 0}, i%5 == 0, ""})
+		entries = append(entries, entry{catalog.Stream{ID: int64(i), Name: fmt.Sprint("logs/", 2*i), Last: pos, LiveFrom: pos.Next(), Deleted: i%2 == 0}, ""})
 	}
 	slices.SortFunc(entries, byName)
 	return merged(slices.Values(entries[:count/2]), entries[count/3:]), entries

@@ -3,6 +3,8 @@ package forgotten
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/statetable"
@@ -82,4 +84,18 @@ func (p Purges) Before(name string) segment.Pos {
 		return before
 	}
 	return p.entries[h].Before
+}
+
+// All yields each name that has a known purge, in order, with its Before.
+func (p Purges) All(yield func(NameHash, segment.Pos) bool) {
+	before := make(map[NameHash]segment.Pos, len(p.entries))
+	for name, e := range p.entries {
+		before[name] = e.Before
+	}
+	maps.Copy(before, p.pending)
+	for _, name := range slices.Sorted(maps.Keys(before)) {
+		if !yield(name, before[name]) {
+			return
+		}
+	}
 }
