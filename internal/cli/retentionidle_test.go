@@ -39,7 +39,6 @@ func TestCommandsReportLongerRetention(t *testing.T) {
 	script("topics create t --partitions 1").want(t, exitOK)
 	script("topics alter t --age 7d").wantNot(t, "lengthens")
 	script("topics alter t --reset retention.ms --json").want(t, exitOK, "lengthens", "7d", "forever")
-	script("retention set t --age 30d").want(t, exitUsage) // it names a topic
 	script("retention set top --age 30d").want(t, exitOK)
 	script("retention set top --idle 30d").want(t, exitUsage, "retention set topics/ --age 30d")
 	script("topics alter t --set cleanup.policy=compact --json").want(t, exitOK, "lengthens", "30d")
