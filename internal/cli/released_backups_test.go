@@ -122,7 +122,7 @@ func snapshotID(t *testing.T, report []byte) string {
 func (d *dataSet) checkExports(t *testing.T) {
 	d.repairKeptSlot(t)
 	for _, format := range exportFormats {
-		r := cli(t, "", d.exportArgs(format)...)
+		r := cli(t, "", with(d.exportArgs(format), "--published")...) // a killed writer may have left its mark of local rows
 		r.want(t, exitOK)
 		var report struct {
 			Rows  int
