@@ -85,6 +85,27 @@ func TestCallerMayKeepAndChangeRows(t *testing.T) {
 	}
 }
 
+func TestRowsWithAFieldFilter(t *testing.T) {
+	t.Parallel()
+	ctx, db := t.Context(), open(t, strandline.Options{Dir: t.TempDir(), Shards: 1})
+	const both, one = `{"tenant":"a","user":42}`, `{"tenant":"b","user":"42"}`
+	_, err := db.Append(ctx, "s", []byte(both), []byte(one), []byte(`{"tenant":"b","user":7,"price":42}`))
+	noError(t, err)
+	values := map[string][]string{"tenant": {"a"}, "user": {"42"}}
+	// Options are map keys here, because programs may compare them.
+	for options, want := range map[strandline.ReadOptions][]string{
+		{Where: &strandline.FieldFilter{Values: values, All: true}}: {both},
+		{Where: &strandline.FieldFilter{Values: values, Any: true}}: {both, one},
+	} {
+		if got, err := payloads(ctx, db, "s", options); err != nil || !slices.Equal(got, want) {
+			t.Errorf("%+v: got %q and %v, want %q", options.Where, got, err, want)
+		}
+	}
+	if _, err := payloads(ctx, db, "s", strandline.ReadOptions{Where: &strandline.FieldFilter{Values: values}}); !errors.Is(err, client.ErrInvalid) {
+		t.Errorf("two paths without All or Any: %v", err)
+	}
+}
+
 func TestRowsWithAFilter(t *testing.T) {
 	t.Parallel()
 	var logged bytes.Buffer

@@ -26,6 +26,8 @@ type (
 	AppendOptions = client.AppendOptions
 	// ReadOptions select rows. The zero value reads a whole stream.
 	ReadOptions = client.ReadOptions
+	// FieldFilter selects rows by their fields, in ReadOptions.Where.
+	FieldFilter = client.FieldFilter
 	// ConsumeOptions name a cursor and limit what Client().Consume reads.
 	ConsumeOptions = client.ConsumeOptions
 	// PrefixConsumeOptions do the same for Client().ConsumePrefix.
@@ -130,7 +132,8 @@ func (db *DB) Rows(ctx context.Context, stream string, o ReadOptions) iter.Seq2[
 			yield(Row{}, op.failed(err, false))
 			return
 		}
-		filter, err := rowformat.NewFilter(rowformat.FilterOptions{Contains: o.Contains, Severity: o.Severity, Where: o.Where, All: o.All, Any: o.Any})
+		where := cmp.Or(o.Where, &FieldFilter{})
+		filter, err := rowformat.NewFilter(rowformat.FilterOptions{Contains: o.Contains, Severity: o.Severity, Where: where.Values, All: where.All, Any: where.Any})
 		if err != nil {
 			yield(Row{}, op.failed(fmt.Errorf("%w: %w", client.ErrInvalid, err), false))
 			return

@@ -9,6 +9,14 @@ import (
 	"strings"
 )
 
+// FieldFilter selects rows by their fields, as EraseRequest.Where does.
+type FieldFilter struct {
+	// Values has the accepted values of each dotted path.
+	Values map[string][]string
+	// Several paths need All, if a row must match each, or Any.
+	All, Any bool
+}
+
 // setFilter adds Contains, Severity and Where to a query.
 func (o *ReadOptions) setFilter(query url.Values) {
 	if o.Contains != "" {
@@ -17,22 +25,28 @@ func (o *ReadOptions) setFilter(query url.Values) {
 	if o.Severity != "" {
 		query.Set("severity", o.Severity)
 	}
-	for _, path := range slices.Sorted(maps.Keys(o.Where)) {
-		for _, value := range o.Where[path] {
+	if o.Where == nil {
+		return
+	}
+	for _, path := range slices.Sorted(maps.Keys(o.Where.Values)) {
+		for _, value := range o.Where.Values[path] {
 			query.Add("where", path+"="+value)
 		}
 	}
-	if o.All {
+	if o.Where.All {
 		query.Set("all", "true")
 	}
-	if o.Any {
+	if o.Where.Any {
 		query.Set("any", "true")
 	}
 }
 
 // checkWhere refuses what a query would lose or change.
 func (o *ReadOptions) checkWhere() error {
-	for path, values := range o.Where {
+	if o.Where == nil {
+		return nil
+	}
+	for path, values := range o.Where.Values {
 		if len(values) == 0 || strings.Contains(path, "=") {
 			return fmt.Errorf("%w: each path of Where needs a value, and cannot have an equals sign", ErrConfig)
 		}
@@ -43,7 +57,7 @@ func (o *ReadOptions) checkWhere() error {
 // explainFilter adds the next step if a server has refused a filter. None ignores an unknown parameter.
 func (o *ReadOptions) explainFilter(err error) error {
 	p, refused := errors.AsType[*Problem](err)
-	filtered := o.Contains != "" || o.Severity != "" || len(o.Where) > 0
+	filtered := o.Contains != "" || o.Severity != "" || o.Where != nil
 	if refused && filtered && strings.Contains(p.Detail, "no such parameter") {
 		return fmt.Errorf("the server is too old to filter rows; upgrade it, or read without the filter: %w", err)
 	}

@@ -65,11 +65,9 @@ type ReadOptions struct {
 	// Severity selects the OTLP log records at this level or above: "trace", "debug", "info", "warn", "error",
 	// "fatal", or a number from 1 to 24. Rows without one are omitted; see Config.OnNoSeverity.
 	Severity string
-	// Where selects the rows whose field at a dotted path has any of its values, as EraseRequest.Where does.
-	// Rows that only may match, such as those that are not JSON, are omitted; see Config.OnUncertain.
-	Where map[string][]string
-	// Several paths of Where need All, if a row must match each, or Any.
-	All, Any bool
+	// Where selects rows by their fields. Rows that only may match, such as those that are not JSON,
+	// are omitted; see Config.OnUncertain.
+	Where *FieldFilter
 	// Tail starts at the last Tail rows that the other options select; Limit counts from there.
 	// It applies to streams only.
 	Tail int

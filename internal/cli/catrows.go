@@ -248,7 +248,9 @@ func (r *readFlags) exposed(ctx context.Context, t *tier, rows iter.Seq2[broker.
 func (a *rowCommands) copyRows(c *client.Client, r *readFlags, rows rowSource) error {
 	o := client.ReadOptions{Follow: r.follow, Owner: r.owner, Published: r.published, Since: r.since, Until: r.until, Limit: r.limit, Tail: r.tail}
 	o.Contains, o.Severity = r.conditions.Contains, r.conditions.Severity
-	o.Where, o.All, o.Any = r.conditions.Where, r.conditions.All, r.conditions.Any
+	if len(r.conditions.Where) > 0 {
+		o.Where = &client.FieldFilter{Values: r.conditions.Where, All: r.conditions.All, Any: r.conditions.Any}
+	}
 	o.From, o.After, o.Offset, o.To = r.start(), r.after, r.offset.value, r.to
 	if err := firstOf(checkPosition("--from", o.From), checkPosition("--to", o.To)); err != nil {
 		return err
