@@ -66,7 +66,7 @@ func TestSalvageTakesNoErasureForCleaning(t *testing.T) {
 		if refs := x.refsOf(orders0Stream); len(refs) != 1 || !refs[0].Codec.HasGaps() {
 			t.Fatalf("the refs are %+v, want one with gaps", refs)
 		}
-		result, err := localtier.SalvageWith(t.Context(), q, localtier.SalvageOptions{Catalog: x.Cat, Classes: x.Classes, Shards: 1, DryRun: true})
+		result, err := localtier.SalvageWith(t.Context(), q, localtier.SalvageOptions{Catalog: x.Cat, Classes: x.Classes, Shards: 1, DryRun: true, IncludeUnsearched: true})
 		if err != nil || result.Rows != 1 {
 			t.Errorf("salvage returned %+v, %v", result, err)
 		}
@@ -100,7 +100,7 @@ func TestSalvageRepeatsNoRetryThatWasErased(t *testing.T) {
 				w.eraseUnchecked(t, containing("secret", broker.Erase{Topic: "orders"}))
 				time.Sleep(time.Hour)
 				x.Audit()
-				result, err := localtier.SalvageWith(t.Context(), q, localtier.SalvageOptions{Catalog: x.Cat, Classes: x.Classes, Shards: 1, DryRun: true})
+				result, err := localtier.SalvageWith(t.Context(), q, localtier.SalvageOptions{Catalog: x.Cat, Classes: x.Classes, Shards: 1, DryRun: true, IncludeUnsearched: true})
 				if err != nil || result.Rows != c.appended || result.Resent[orders0Stream] != 1-c.appended {
 					t.Errorf("salvage returned %+v, %v", result, err)
 				}
