@@ -67,6 +67,8 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"Purges":       {NamesStreams, access.Read, func(s *Session) error { return sitetest.ErrOf(s.Purges(ctx, []string{other})) }},
 		"ChangeRule":   {NamesStreams, access.Admin, func(s *Session) error { return s.ChangeRule(ctx, rule) }},
 
+		"RuleLengthening": {NamesStreams, access.Admin, func(s *Session) error { return sitetest.ErrOf(s.RuleLengthening(ctx, rule)) }},
+
 		"PullPrefix":         {NamesStreams, access.Read, func(s *Session) error { return sitetest.ErrOf(s.PullPrefix(ctx, prefixID, PrefixPull{})) }},
 		"AckPrefix":          {NamesStreams, access.Read, func(s *Session) error { return s.AckPrefix(ctx, prefixID, "m", "") }},
 		"HeartbeatPrefix":    {NamesStreams, access.Read, func(s *Session) error { return s.HeartbeatPrefix(ctx, prefixID, "m") }},

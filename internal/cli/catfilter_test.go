@@ -40,7 +40,7 @@ func TestFiltersOnEveryRoute(t *testing.T) {
 	sendLogs(t, a.url, "web", 1500, 400)
 	fetchOK(t, http.MethodPost, a.url+"/v1/flush", "", "")
 	sendLogs(t, a.url, "web", 20, 10) // these are not uploaded at first
-	cli(t, "text-1; timeout\ntext-2; \x00\n", "append", "text", "--server", a.url).want(t, exitOK)
+	cli(t, "text-1; timeout\ntext-2; \x00\n", "append", "text", "--format", "lines", "--server", a.url).want(t, exitOK)
 	cli(t, "", "topics", "create", "orders", "--server", a.url).want(t, exitOK)
 	const keyed = `{"key":"Alice","payload":"order-1;"}` + "\n" + `{"key":"bob","payload":"order-2;"}`
 	cli(t, keyed, "append", "topics/orders/0", "--format", "envelope", "--server", a.url).want(t, exitOK)

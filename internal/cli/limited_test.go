@@ -76,7 +76,8 @@ func TestLimitedTokenThroughTwoWriters(t *testing.T) {
 			{"", "rm --prefix t --yes", "2 streams"},
 		} {
 			r := as("team", step.stdin, step.args)
-			if r.want(t, exitOK, step.prints); strings.Contains(r.out+r.err, "theirs") || strings.Contains(r.err, "warning") {
+			lengthens := step.args == "retention rm team/"
+			if r.want(t, exitOK, step.prints); strings.Contains(r.out+r.err, "theirs") || strings.Contains(r.err, "warning") != lengthens {
 				t.Errorf("%s: %s%s", step.args, r.out, r.err)
 			}
 		}

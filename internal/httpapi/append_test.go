@@ -43,7 +43,8 @@ func TestAppendBodies(t *testing.T) {
 		rows       []segment.Row // Time 0: any
 		code       string
 	}{
-		"raw":                 {"", "a\nb c\n\n\xff\x00\n", []segment.Row{{Payload: []byte("a")}, {Payload: []byte("b c")}, {}, {Payload: []byte("\xff\x00")}}, ""},
+		"unmarked NUL":        {"", "a\n\xff\x00\n", nil, "invalid-request"},
+		"raw":                 {"application/octet-stream", "a\nb c\n\n\xff\x00\n", []segment.Row{{Payload: []byte("a")}, {Payload: []byte("b c")}, {}, {Payload: []byte("\xff\x00")}}, ""},
 		"raw, no newline":     {"text/plain", "a\nb", []segment.Row{{Payload: []byte("a")}, {Payload: []byte("b")}}, ""},
 		"raw JSON":            {"text/plain; charset=utf-8", `{"a":1}`, []segment.Row{{Payload: []byte(`{"a":1}`)}}, ""},
 		"octets":              {"application/octet-stream", "a\n", []segment.Row{{Payload: []byte("a")}}, ""},
