@@ -103,6 +103,13 @@ func (g *growing) Stream(ctx context.Context, name string) (catalog.Stream, erro
 	return streams[0], err
 }
 
+// Chain reports every row as published, as a catalog does before it accepts a trim.
+func (g *growing) Chain(ctx context.Context, c segment.Chain) (catalog.ChainRow, error) {
+	row, err := g.plenty.Chain(ctx, c)
+	row.NextSeq = segment.Seq(g.last.Load()) + 1
+	return row, err
+}
+
 func (g *growing) Plan(context.Context, catalog.PlanRequest) (catalog.Plan, error) {
 	return catalog.Plan{}, nil
 }
