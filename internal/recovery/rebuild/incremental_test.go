@@ -99,7 +99,7 @@ func TestACutOmitsWhatIsUnchanged(t *testing.T) {
 		open := s.begin()
 		s.stop()
 		s.idle()
-		if c := s.lastCut(); len(c.Offsets) != 0 || len(c.Open) != 0 || c.Version != 5 {
+		if c := s.lastCut(); len(c.Offsets) != 0 || len(c.Open) != 0 || c.Version != 6 {
 			s.Errorf("the cut has version %d with %+v", c.Version, c.CutItems)
 		}
 		r := s.rebuild()
