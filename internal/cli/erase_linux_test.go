@@ -24,7 +24,7 @@ func TestEraseShowsTheCountAndAsks(t *testing.T) {
 
 	cli(t, "", words("erase --dry-run --stream e/1 --where id==1")...).want(t, exitOK, "No row matched", "one equals sign")
 	for line, text := range map[string]string{
-		"--stream e/1 --where ID=1": `the field "ID"`, "--prefix nope/ --contains x": `the prefix "nope/"`, "--stream e/1 --contains 1 --contains=-": "value 2 of --contains",
+		"--stream e/1 --where ID=5": `the field "ID"`, "--prefix nope/ --contains x": `the prefix "nope/"`, "--stream e/1 --contains 1 --contains=-": "value 2 of --contains",
 	} {
 		cli(t, "", words("erase --dry-run "+line)...).want(t, exitUsage, text)
 	}

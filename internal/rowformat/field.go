@@ -106,9 +106,9 @@ type fieldSearch struct {
 	members pathMembers // likewise
 }
 
-// mayMatch rules out most names by the byte after their opening quote. An empty path matches nothing.
+// mayMatch rules out most names by the byte after their opening quote, in any case. An empty path matches nothing.
 func (s *fieldSearch) mayMatch(first byte) bool {
-	return s.path != "" && (first == s.path[0] || first == '\\' || first == '"' || first >= utf8.RuneSelf)
+	return s.path != "" && (first|' ' == s.path[0]|' ' || first == '\\' || first == '"' || first >= utf8.RuneSelf)
 }
 
 func (s *fieldSearch) offer(name, value []byte) {

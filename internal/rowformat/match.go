@@ -40,6 +40,7 @@ type Criteria struct {
 	// that text, and a number or boolean that it spells. A JSON string in quotes also matches like its text.
 	Where map[string][]string
 	// Contains has texts to find as whole values in any case, in the payload, key, headers and transaction ID.
+	// Their outer white space counts only with Substring.
 	Contains []string
 	// Keys are exact keys of Kafka records.
 	Keys [][]byte
@@ -89,6 +90,9 @@ func (c Criteria) check() error {
 	}
 	if err := size.addTexts("contains", c.Contains); err != nil {
 		return err
+	}
+	if i := slices.IndexFunc(c.Contains, func(text string) bool { return trimText(text) == "" }); i >= 0 && !c.Substring {
+		return fmt.Errorf("value %d of contains is only white space; remove it", i+1)
 	}
 	for i, key := range c.Keys {
 		if err := size.add("keys", i, len(key)); err != nil {
@@ -174,7 +178,7 @@ func NewMatcher(c Criteria) (*Matcher, error) {
 	}
 	t, speller := &matchTables{criteria: c, values: len(c.Contains) + len(c.Keys)}, new(speller)
 	if len(c.Contains) > 0 {
-		t.texts = newTextSet(c.Contains, speller)
+		t.texts = newTextSet(c.Contains, c.Substring, speller)
 	}
 	t.keys = newValueIndex(len(c.Keys))
 	for i, key := range c.Keys {
@@ -191,7 +195,7 @@ func NewMatcher(c Criteria) (*Matcher, error) {
 func (t *matchTables) newMatcher() *Matcher {
 	m := &Matcher{matchTables: t, findings: findings{byValue: make([]finding, t.values)}}
 	if t.texts != nil {
-		m.contains = containsMatcher{prefilter: prefilter{set: t.texts}, substring: t.criteria.Substring}
+		m.contains = containsMatcher{prefilter: prefilter{set: t.texts}, substring: t.criteria.Substring, casing: casing{speller: t.texts.speller}}
 		m.conditions = append(m.conditions, &m.contains.condition)
 	}
 	if len(t.criteria.Keys) > 0 {

@@ -90,7 +90,7 @@ func TestMatchReportsEachValue(t *testing.T) {
 		Contains: []string{"phone", "ann", "ann lee", "ANN", "absent", "bob"}, Keys: [][]byte{[]byte("j"), []byte("k")},
 		Where: map[string][]string{"n": {"1", "2", "2.0"}, "a": {"X"}}, Combine: Any,
 	})
-	row := (&topic.Record{Key: []byte("k"), Value: []byte(`{"phone":"Ann Lee, Bobby","n":2,"a":"x"}`)}).Row()
+	row := (&topic.Record{Key: []byte("k"), Value: []byte(`{"phone":"Ann Lee, Bobby, ann","n":2,"a":"x"}`)}).Row()
 	m.Test(&segment.Row{Payload: []byte("absent")}, false)
 	got := map[ValueRef]HitKind{}
 	for _, hit := range m.Test(&row, true).Hits {

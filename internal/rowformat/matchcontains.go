@@ -34,8 +34,9 @@ type containsMatcher struct {
 	condition
 	prefilter
 	substring bool
+	casing    casing
 
-	view, canonical, searched, value, rendered []byte
+	view, nextView, canonical, searched, value, rendered []byte
 }
 
 func (m *containsMatcher) searchRecord(r *topic.Record, value *content, decode RecordDecoder) {
@@ -186,8 +187,7 @@ func placeOfValue(name []byte) place {
 // searchText searches a text at each level of its escapes.
 func (m *containsMatcher) searchText(text []byte, at place) {
 	if !hasEscapes(text) {
-		m.canonical = m.set.speller.appendCanonical(m.canonical[:0], text)
-		m.searchCanonical(at, true)
+		m.searchView(text, at, true)
 		return
 	}
 	m.searchLevels(text, at, lettersAreEscapesInQuotes)
@@ -199,35 +199,58 @@ func (m *containsMatcher) searchText(text []byte, at place) {
 func (m *containsMatcher) searchLevels(text []byte, at place, rule escapeRule) {
 	m.view = append(m.view[:0], text...)
 	for level := 0; ; level++ {
-		// The canonical text is a copy, so the view can be decoded in place before it is judged.
-		m.canonical = m.set.speller.appendCanonical(m.canonical[:0], m.view)
-		size := len(m.view)
-		m.view = appendDecoded(m.view[:0], m.view, rule)
-		isLast := len(m.view) == size
-		m.searchCanonical(at, isLast && rule == lettersAreEscapesInQuotes)
+		m.nextView = appendDecoded(m.nextView[:0], m.view, rule)
+		isLast := len(m.nextView) == len(m.view)
+		m.searchView(m.view, at, isLast && rule == lettersAreEscapesInQuotes)
 		if isLast || level == maxDecodeLevels {
 			return
 		}
+		m.view, m.nextView = m.nextView, m.view
 	}
 }
 
-// searchCanonical judges each occurrence in m.canonical. Unless that is decoded, an escape may hide a neighbour.
-func (m *containsMatcher) searchCanonical(at place, isDecoded bool) {
+// searchView judges each occurrence in a text. Unless that is decoded, an escape may hide a neighbour.
+func (m *containsMatcher) searchView(text []byte, at place, isDecoded bool) {
+	m.canonical = m.set.speller.appendCanonical(m.canonical[:0], text)
+	m.casing.reset(text, m.canonical)
 	m.searched = loosen(append(m.searched[:0], m.canonical...))
 	for start, entry := m.set.next(m.searched, 0); entry >= 0; start, entry = m.set.next(m.searched, start+1) {
 		for ; entry >= 0; entry = m.set.entries[entry].prefix {
 			e := &m.set.entries[entry]
 			o := occurrenceAt(m.canonical, start, start+int(e.end-e.start))
-			if !m.counts(e, at) || o.splitsLetter() {
+			if e.is(squeezedEntry) || !m.counts(e, at) || o.splitsLetter() {
 				continue
 			}
 			found := m.judge(&o, e, at)
-			isAsGiven := !e.decoded && strings.ContainsAny(m.set.values[e.value], `\%`)
+			isAsGiven := !e.is(decodedEntry) && strings.ContainsAny(m.set.valueOf(e), `\%`)
 			if found == wholeValue && !isDecoded && !isAsGiven {
 				found = partOfValue
 			}
 			if found != notFound {
-				m.note(e.value, found)
+				m.note(e.value(), found)
+			}
+		}
+	}
+	if m.set.hasWords && at != inGuess {
+		m.searchSqueezed(at)
+	}
+}
+
+// searchSqueezed finds the words of a value with other white space between them. That is never
+// certain, because a tab or a line break can also separate two values.
+func (m *containsMatcher) searchSqueezed(at place) {
+	found := otherSpelling
+	if m.isUndecoded(at) {
+		found = inUndecoded
+	}
+	m.searched = squeeze(m.searched)
+	for start, entry := m.set.next(m.searched, 0); entry >= 0; start, entry = m.set.next(m.searched, start+1) {
+		for ; entry >= 0; entry = m.set.entries[entry].prefix {
+			e := &m.set.entries[entry]
+			o := occurrenceAt(m.searched, start, start+int(e.end-e.start))
+			isNew := m.findings.byValue[e.value()] <= inUndecoded
+			if isNew && hasWords(o.value) && m.counts(e, at) && !o.splitsLetter() {
+				m.note(e.value(), found)
 			}
 		}
 	}
@@ -235,7 +258,7 @@ func (m *containsMatcher) searchCanonical(at place, isDecoded bool) {
 
 // counts reports whether an occurrence can change what is known of its value.
 func (m *containsMatcher) counts(e *textEntry, at place) bool {
-	known := m.findings.byValue[e.value]
+	known := m.findings.byValue[e.value()]
 	if at == acrossFields {
 		return known != wholeValue && known != wholeName && known != partOfName && spansFields(m.set.textOf(e))
 	}
@@ -265,7 +288,7 @@ func (m *containsMatcher) judge(o *occurrence, e *textEntry, at place) finding {
 	if at == inFieldName {
 		inName, isWholeName = true, len(o.value) == len(m.canonical)
 	}
-	isPartial := !o.isWhole() || at == inPersonName && o.inLongerName()
+	m.value = m.set.appendValue(m.value[:0], e)
 	switch {
 	case inName && isWholeName:
 		return wholeName
@@ -273,11 +296,22 @@ func (m *containsMatcher) judge(o *occurrence, e *textEntry, at place) finding {
 		return insideName
 	case inName:
 		return partOfName
-	case isPartial && !m.substring:
+	case !m.substring && m.isPartial(o, at):
 		return partOfValue
-	}
-	if m.value = m.set.appendValue(m.value[:0], e); !spells(o.value, m.value) {
+	case !spells(o.value, m.value):
 		return otherSpelling
 	}
 	return wholeValue
+}
+
+// isPartial takes an occurrence of m.value.
+func (m *containsMatcher) isPartial(o *occurrence, at place) bool {
+	if !o.isWhole() {
+		return true
+	}
+	isName := mayBeName(m.value)
+	if at == inPersonName && (isName || hasWords(m.value)) && o.hasNeighbour() {
+		return true
+	}
+	return isName && o.inLongerName(&m.casing)
 }

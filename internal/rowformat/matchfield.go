@@ -25,10 +25,12 @@ type fieldTest struct {
 	*pathValues
 	// steps is how far the current value is from the place that the path names.
 	steps int
+	// inOtherCase means that a name on the way to the current value differs from the path in case.
+	inOtherCase bool
 	// offered waits until the object has proved to be valid.
 	offered []offeredMember
 
-	fieldKey, valueKey []byte
+	fieldKey, valueKey, text, loose []byte
 }
 
 type offeredMember struct{ name, value []byte }
@@ -103,7 +105,7 @@ func startsWithTypeName(object []byte) bool {
 
 // offer takes a member of the row's object.
 func (t *fieldTest) offer(name, value []byte) {
-	if startsPath(name, t.path) {
+	if startsPathInAnyCase(name, t.path) {
 		t.offered = append(t.offered, offeredMember{name, value})
 	}
 }
@@ -113,23 +115,55 @@ func startsPath(name []byte, path string) bool {
 	return n <= len(path) && string(name) == path[:n] && (n == len(path) || path[n] == '.')
 }
 
+func startsPathInAnyCase(name []byte, path string) bool {
+	n := len(name)
+	return (n == len(path) || n < len(path) && path[n] == '.') && (string(name) == path[:n] || bytes.EqualFold(name, []byte(path[:n])))
+}
+
 func (t *fieldTest) searchMember(path string, name, value []byte) {
-	if startsPath(name, path) {
-		t.searchAt(path[min(len(name)+1, len(path)):], value)
+	rest := path[min(len(name)+1, len(path)):]
+	switch {
+	case startsPath(name, path):
+		t.searchAt(rest, value)
+	case startsPathInAnyCase(name, path):
+		before := t.inOtherCase
+		t.inOtherCase = true
+		t.searchStepAway(rest, value)
+		t.inOtherCase = before
 	}
 }
 
 // searchAt seeks the rest of the path, which may be empty, in a valid JSON value.
 func (t *fieldTest) searchAt(path string, value []byte) {
-	if path == "" {
+	switch {
+	case path == "":
 		t.noteSeen()
+		if value[0] == '{' || value[0] == '[' {
+			t.compareChildren(value)
+			return
+		}
 		t.compare(value)
-	} else if value[0] == '{' {
+	case value[0] == '{':
 		for name, inner, rest := nextMember(value); inner != nil; name, inner, rest = nextMember(rest) {
 			t.searchMember(path, name, inner)
 		}
 	}
 	t.searchInside(path, value)
+}
+
+// compareChildren compares every name and value in an object or an array, without recursion.
+func (t *fieldTest) compareChildren(value []byte) {
+	t.steps++
+	for at := 0; at < len(value); {
+		if c := value[at]; isSpace(c) || isOneOf(rune(c), "{}[],:") {
+			at++
+			continue
+		}
+		end := valueEnd(value, at, 0)
+		t.compare(value[at:end])
+		at = end
+	}
+	t.steps--
 }
 
 // searchInside goes one step into an array, a union, or a string of JSON.
@@ -169,7 +203,7 @@ func (t *fieldTest) searchStepAway(path string, value []byte) {
 
 // searchStrings seeks the whole path in each string of JSON, such as the message in an envelope.
 func (t *fieldTest) searchStrings(text []byte) {
-	if lastName := t.path[strings.LastIndexByte(t.path, '.')+1:]; !bytes.Contains(text, []byte(lastName+`\`)) {
+	if lastName := t.path[strings.LastIndexByte(t.path, '.')+1:]; !hasBeforeBackslash(text, lastName) {
 		return
 	}
 	for at := bytes.IndexByte(text, '"'); at >= 0; at = bytes.IndexByte(text, '"') {
@@ -179,9 +213,19 @@ func (t *fieldTest) searchStrings(text []byte) {
 	}
 }
 
-// noteSeen writes only once, so that goroutines do not contend for the flag.
+// hasBeforeBackslash finds a name in any case, as JSON inside a string has it.
+func hasBeforeBackslash(text []byte, name string) bool {
+	for at := indexOrEnd(text, 0, '\\'); at < len(text); at = indexOrEnd(text, at+1, '\\') {
+		if at >= len(name) && bytes.EqualFold(text[at-len(name):at], []byte(name)) {
+			return true
+		}
+	}
+	return false
+}
+
+// noteSeen writes only once, so that goroutines do not contend for the flag. A path that rows have only in another case is mistyped.
 func (t *fieldTest) noteSeen() {
-	if !t.seen.Load() {
+	if !t.inOtherCase && !t.seen.Load() {
 		t.seen.Store(true)
 	}
 }

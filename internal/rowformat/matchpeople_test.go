@@ -35,7 +35,10 @@ func randomIdentity(rng *rand.Rand) identity {
 		return identity{n, []string{n + "1", "1" + n, n + ".5", "4." + n, "-" + n, "10.0.0." + n, n + "-01", "a" + n, n + "f", "7-" + n}}
 	case 2:
 		n := pick("Renée", "Åse", "Zoë", "Иван", "Νίκος", "Việt") + " " + pick("Aas", "Müller", "O'Brien", "Nguyễn", "Петров")
-		return identity{n, []string{n + "en", n + "é", n + "-Berg", "Anne-" + n, "Jo" + strings.ToLower(n), "d'" + n}}
+		return identity{n, []string{
+			n + "en", n + "é", n + "-Berg", "Anne-" + n, "Jo" + strings.ToLower(n), "d'" + n,
+			"Mary " + n, n + " Smith", n + "–Berg", "Éva  " + n, "M. " + n, n + " van Dyke",
+		}}
 	case 3:
 		p := fmt.Sprintf("+47 555 %04d", rng.IntN(10000))
 		return identity{p, []string{p + "1", p + " 1", p + "-1", "+1 " + p[1:]}}
@@ -119,6 +122,9 @@ func rowForms(t *testing.T) []rowForm {
 		{func(text string) segment.Row {
 			return *otlpRow(t, `{"kvlistValue":{"values":[{"key":"who","value":{"stringValue":`+inJSON(text)+`}}]}}`)
 		}, true, true, true},
+		{func(text string) segment.Row { return quoted(`{"body":{"who":%s}}`)("Bo <" + text + ">, Eve") }, true, false, true},
+		{quoted(`{"body":{"who":{"kind":"person","is":%s}}}`), true, false, true},
+		{quoted(`{"Body":{"WHO":%s}}`), true, false, true},
 		{zipped, false, false, true},
 		{plain("\x00\x00\x00\x00\x01\x02%s\x00"), false, false, true},
 		{quoted(`{%s:{"visits":"many"}}`), false, false, false},
@@ -128,6 +134,10 @@ func rowForms(t *testing.T) []rowForm {
 		{plain("From: <%s>"), true, false, true},
 		{plain("GET /find?who=%s&page=x HTTP"), true, false, true},
 		{plain("lamp;%s;paid"), true, false, true},
+		{plain("desk,%s,lamp"), true, false, true},
+		{plain("<name>%s</name>"), true, false, true},
+		{plain("From: %s <m@x.com>"), true, false, true},
+		{plain("INFO user %s logged in"), true, false, true},
 		{func(text string) segment.Row { return (&topic.Record{Key: []byte(text)}).Row() }, true, false, false},
 		{func(text string) segment.Row {
 			return (&topic.Record{Headers: []topic.Header{{Key: "who", Value: []byte(text)}}}).Row()
@@ -145,7 +155,8 @@ func TestOnePersonAmongSimilarPeople(t *testing.T) {
 		for i := range rng.IntN(2) * 20 {
 			values = append(values, fmt.Sprintf("absent%d@example.net", i))
 		}
-		byText := mustMatcher(t, Criteria{Contains: values})
+		padded := append([]string{person.own + []string{"", " ", "\r"}[rng.IntN(3)]}, values[1:]...)
+		byText := mustMatcher(t, Criteria{Contains: padded})
 		byField := mustMatcher(t, Criteria{Where: map[string][]string{"body.who": values}})
 		for _, form := range forms {
 			text, sameCase := respell(rng, person.own)
@@ -156,6 +167,11 @@ func TestOnePersonAmongSimilarPeople(t *testing.T) {
 			certain := form.where && sameCase && (strings.Contains(text, "%") || !strings.Contains(text, "+"))
 			if got := byField.Test(&row, true).Verdict; form.inField && got == NoMatch || certain && got != Matched {
 				t.Errorf("seed %d: %q as a field in %q: verdict %d", seed, person.own, row.Payload, got)
+			}
+			text, _ = respell(rng, strings.ReplaceAll(person.own, " ", []string{"  ", "\t", "\r\n", "\u00a0", "\u2009"}[rng.IntN(5)]))
+			row = form.row(text)
+			if byText.Test(&row, true).Verdict == NoMatch || form.inField && byField.Test(&row, true).Verdict == NoMatch {
+				t.Errorf("seed %d: %q with other spaces was missed in %q %q", seed, person.own, row.Payload, row.Txn)
 			}
 			for _, other := range person.similar {
 				text, _ := respell(rng, other)

@@ -56,10 +56,10 @@ const (
 
 // The reasons for an uncertain row.
 const (
-	reasonPartial   = "the value is only a part of a longer address, number or word"
+	reasonPartial   = "the value is only a part of a longer address, number, word or name"
 	reasonName      = "the value is in a field's name"
 	reasonSpelling  = "the value is there in another case or spelling"
-	reasonPlace     = "the field has the value one step away: in an array, a union, JSON inside a string, or another part of an OTLP record"
+	reasonPlace     = "the field has the value one step away: in a longer text, an array, an object, JSON inside a string, another case of its name, or another part of an OTLP record"
 	reasonBinary    = "the row has binary data that was not decoded"
 	reasonEncoding  = "the row is not valid UTF-8"
 	reasonSchema    = "the record has a schema ID, but was not decoded: "

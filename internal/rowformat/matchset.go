@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math/bits"
 	"slices"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/strandline/strandline/internal/otlp/otlprow"
@@ -44,8 +45,9 @@ func (f bitFilter) mayHave(hash uint64) bool {
 
 // textSet finds all occurrences of the values of Criteria.Contains in a loosened text. It is immutable.
 type textSet struct {
-	values  []string
-	speller *speller
+	values     []string
+	keepsSpace bool // around the values
+	speller    *speller
 
 	// entries are sorted by their loosened texts, which are parts of texts.
 	entries           []textEntry
@@ -59,29 +61,41 @@ type textSet struct {
 
 	// These say that some value can be what an OTLP row shows but does not store as text.
 	hasScalar, spansFields bool
+	// hasWords means that some value has a space between words, so squeezed texts are searched too.
+	hasWords bool
 }
 
 type textEntry struct {
 	start, end uint32
 	// prefix is the last earlier entry whose text starts this one, or -1.
 	prefix int32
-	value  int32
-	// decoded means that the text is the value without its escapes.
-	decoded bool
+	// origin is the index of the value, and the flags below. A million entries then take 16 MB.
+	origin int32
 }
 
-func newTextSet(values []string, speller *speller) *textSet {
+const (
+	// decodedEntry means that the text is the value without its escapes.
+	decodedEntry = 1 << (indexBits + iota)
+	// squeezedEntry means that the text has other white space than the value.
+	squeezedEntry
+)
+
+func (e *textEntry) value() int32 { return e.origin & (1<<indexBits - 1) }
+
+func (e *textEntry) is(flag int32) bool { return e.origin&flag != 0 }
+
+func newTextSet(values []string, keepsSpace bool, speller *speller) *textSet {
 	size := 0
 	for _, value := range values {
 		size += len(value)
 	}
-	s := &textSet{values: values, speller: speller, entries: make([]textEntry, 0, len(values)), texts: make([]byte, 0, size), leaving: 1}
+	s := &textSet{values: values, keepsSpace: keepsSpace, speller: speller, entries: make([]textEntry, 0, len(values)), texts: make([]byte, 0, size), leaving: 1}
 	for i, value := range values {
-		s.add(textEntry{value: int32(i)})
+		s.add(textEntry{origin: int32(i)})
 		if hasEscapes([]byte(value)) {
 			decoded := appendFullyDecoded(nil, []byte(value))
 			if len(decoded) < len(value) && bytes.ContainsFunc(decoded, isWord) {
-				s.add(textEntry{value: int32(i), decoded: true})
+				s.add(textEntry{origin: int32(i) | decodedEntry})
 			}
 		}
 	}
@@ -104,11 +118,29 @@ func newTextSet(values []string, speller *speller) *textSet {
 func (s *textSet) add(e textEntry) {
 	e.start = uint32(len(s.texts))
 	s.texts = s.appendValue(s.texts, &e)
+	text := s.texts[e.start:]
+	s.hasScalar = s.hasScalar || otlprow.MayBeScalar(string(text))
+	s.spansFields = s.spansFields || otlprow.MaySpanFields(s.valueOf(&e))
+	loosen(text)
+	s.addText(e)
+	if !bytes.ContainsFunc(text, unicode.IsSpace) {
+		return
+	}
+	squeezed := squeeze(bytes.Clone(text))
+	s.hasWords = s.hasWords || hasWords(squeezed)
+	if !bytes.Equal(squeezed, text) {
+		e.start, e.origin = uint32(len(s.texts)), e.origin|squeezedEntry
+		s.texts = append(s.texts, squeezed...)
+		s.addText(e)
+	}
+}
+
+func hasWords(squeezed []byte) bool { return bytes.IndexByte(bytes.TrimSpace(squeezed), ' ') >= 0 }
+
+// addText adds an entry whose text is the end of s.texts.
+func (s *textSet) addText(e textEntry) {
 	e.end = uint32(len(s.texts))
 	text := s.textOf(&e)
-	s.hasScalar = s.hasScalar || otlprow.MayBeScalar(string(text))
-	s.spansFields = s.spansFields || otlprow.MaySpanFields(s.values[e.value])
-	loosen(text)
 	if len(s.entries) == 0 || len(text) < s.shortest {
 		s.shortest = len(text)
 	}
@@ -117,11 +149,18 @@ func (s *textSet) add(e textEntry) {
 
 // appendValue appends an entry's canonical text, which is not loosened.
 func (s *textSet) appendValue(dst []byte, e *textEntry) []byte {
-	value := []byte(s.values[e.value])
-	if e.decoded {
+	value := []byte(s.valueOf(e))
+	if e.is(decodedEntry) {
 		value = appendFullyDecoded(nil, value)
 	}
 	return s.speller.appendCanonical(dst, value)
+}
+
+func (s *textSet) valueOf(e *textEntry) string {
+	if s.keepsSpace {
+		return s.values[e.value()]
+	}
+	return trimText(s.values[e.value()])
 }
 
 func (s *textSet) textOf(e *textEntry) []byte { return s.texts[e.start:e.end] }
@@ -229,6 +268,10 @@ func (p *prefilter) mayHave(data []byte) bool {
 func (p *prefilter) hasUnescaped(data []byte) bool {
 	if p.set.probesExclude(data) {
 		return false
+	}
+	if p.set.hasWords { // no overlap of windows covers every run of white space
+		p.loose = p.set.speller.appendCanonical(p.loose[:0], data)
+		return p.set.in(squeeze(loosen(p.loose)))
 	}
 	overlap := utf8.UTFMax * p.set.longest // a letter can be longer in upper case
 	for start := 0; start < len(data); start += foldWindow {

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/hex"
+	"strings"
 	"sync/atomic"
+	"unicode"
 	"unicode/utf8"
 
 	"golang.org/x/text/unicode/norm"
@@ -111,6 +113,29 @@ func loosen(text []byte) []byte {
 	replaceByte(text, '+', ' ')
 	replaceByte(text, dotlessI, 'i')
 	return text
+}
+
+// squeeze replaces each run of white space with one space, in place.
+func squeeze(text []byte) []byte {
+	done := 0
+	for at := 0; at < len(text); {
+		c := text[at]
+		if c <= ' ' || c >= utf8.RuneSelf {
+			if r, size := utf8.DecodeRune(text[at:]); unicode.IsSpace(r) {
+				if at += size; done == 0 || text[done-1] != ' ' {
+					text[done], done = ' ', done+1
+				}
+				continue
+			}
+		}
+		text[done], done, at = c, done+1, at+1
+	}
+	return text[:done]
+}
+
+// trimText removes the outer white space of a value, including what cannot be seen.
+func trimText(value string) string {
+	return strings.TrimFunc(value, func(r rune) bool { return unicode.IsSpace(r) || r == '\ufeff' || r == '\u200b' })
 }
 
 func replaceByte(text []byte, from, to byte) {

@@ -5,6 +5,7 @@ import (
 	"hash/maphash"
 	"slices"
 	"sync/atomic"
+	"unicode/utf8"
 
 	"golang.org/x/text/unicode/norm"
 )
@@ -58,6 +59,7 @@ type pathValues struct {
 	values  []string
 	first   int // the number of the first value
 	index   valueIndex
+	lengths []int // of the keys, sorted and distinct
 	speller *speller
 	seen    atomic.Bool // some row had the field
 }
@@ -68,14 +70,24 @@ func newPathValues(path string, values []string, first int, speller *speller) *p
 	for i, value := range values {
 		text = append(text[:0], value...)
 		key = p.appendKey(key[:0], text)
-		p.index.add(key, i)
+		p.add(key, i)
+		if isNumber(text) && !bytes.Equal(key, text) { // a longer text has it as it is written
+			p.add(text, i)
+		}
 		if inner := textOfQuoted(text); inner != nil {
 			key = p.appendKey(key[:0], inner)
-			p.index.add(key, i)
+			p.add(key, i)
 		}
 	}
 	p.index.sort()
 	return p
+}
+
+func (p *pathValues) add(key []byte, index int) {
+	p.index.add(key, index)
+	if at, found := slices.BinarySearch(p.lengths, len(key)); !found && len(key) > 0 {
+		p.lengths = slices.Insert(p.lengths, at, len(key))
+	}
 }
 
 // textOfQuoted returns the text of a value that is a JSON string, as jq or a CSV export writes it, or nil.
@@ -106,21 +118,78 @@ func (p *pathValues) appendKey(dst, text []byte) []byte {
 func (p *pathValues) appendPlainKey(dst, text []byte) []byte {
 	start := len(dst)
 	dst = p.speller.appendCanonical(dst, text)
-	key := bytes.TrimSpace(loosen(dst[start:]))
+	key := bytes.TrimSpace(squeeze(loosen(dst[start:])))
 	if isNumber(key) {
 		key = appendDecimal(dst[len(dst):], key)
 	}
 	return append(dst[:start], key...)
 }
 
-// compare tests the JSON value of the field.
+// compare tests a JSON value that is neither an object nor an array.
 func (t *fieldTest) compare(field []byte) {
 	text, isString := field, field[0] == '"'
 	if isString {
 		text = unquote(field)
-	} else if field[0] == '{' || field[0] == '[' || field[0] == 'n' {
+	} else if field[0] == 'n' {
 		return
 	}
+	t.compareText(text, isString)
+	if isString && len(t.lengths) > 0 && len(t.fieldKey) > t.lengths[0] {
+		t.steps++
+		t.compareParts(text)
+		t.steps--
+	}
+}
+
+// compareParts finds the values that are whole inside a longer text. It looks up the parts that have
+// the length of some key, so the values need no second table.
+func (t *fieldTest) compareParts(field []byte) {
+	if hasEscapes(field) {
+		t.loose = appendFullyDecoded(t.loose[:0], field)
+		field = t.loose
+	}
+	t.text = squeezeGaps(t.speller.appendCanonical(t.text[:0], field))
+	t.loose = loosen(append(t.loose[:0], t.text...))
+	for start := 0; start+t.lengths[0] <= len(t.loose); start++ {
+		if !mayDivide(t.loose, start) {
+			continue
+		}
+		for _, length := range t.lengths {
+			end := start + length
+			if end > len(t.loose) {
+				break
+			}
+			if !mayDivide(t.loose, end) || len(t.index.candidates(t.loose[start:end])) == 0 {
+				continue
+			}
+			if o := occurrenceAt(t.text, start, end); o.standsApart() {
+				t.compareText(t.loose[start:end], true)
+			}
+		}
+	}
+}
+
+// squeezeGaps is squeeze for a text that is not loosened yet. It keeps only a plus sign that joins two words.
+func squeezeGaps(text []byte) []byte {
+	text = squeeze(text)
+	if bytes.IndexByte(text, '+') < 0 {
+		return text
+	}
+	for i, c := range text {
+		if c == '+' && (byteAt(text, i-1) == ' ' || isOneOf(rune(byteAt(text, i+1)), " +")) {
+			text[i] = ' '
+		}
+	}
+	return squeeze(text)
+}
+
+// mayDivide rules out the offsets inside a character, or inside a word of ASCII, in a loosened text.
+func mayDivide(loose []byte, at int) bool {
+	isPlain := func(c byte) bool { return c-'a' <= 'z'-'a' || c-'0' <= 9 }
+	return utf8.RuneStart(byteAt(loose, at)) && (!isPlain(byteAt(loose, at)) || !isPlain(byteAt(loose, at-1)))
+}
+
+func (t *fieldTest) compareText(text []byte, isString bool) {
 	t.fieldKey = t.appendKey(t.fieldKey[:0], text)
 	for _, entry := range t.index.candidates(t.fieldKey) {
 		value := []byte(t.values[entry.index()])
@@ -128,7 +197,7 @@ func (t *fieldTest) compare(field []byte) {
 		if inner := textOfQuoted(value); inner != nil {
 			found = max(found, t.compareWith(inner, text, isString))
 		}
-		if found == wholeValue && t.steps > 0 {
+		if found != notFound && t.steps > 0 {
 			found = otherPlace
 		}
 		if found != notFound {

@@ -84,7 +84,7 @@ const (
 	phoneChars = digits + " +-()"
 	// delimiters end a value by themselves, as in "id":42,
 	delimiters = " \t\r\n\"=:;,/|&?()[]{}<>"
-	hyphens    = "-‐‑"
+	hyphens    = "-‐‑‒–−﹣－"
 	joiners    = ".+'@" + hyphens
 )
 
@@ -124,6 +124,12 @@ func (o *occurrence) continuesWith(s side, r rune) bool {
 }
 
 func (o *occurrence) isWhole() bool { return !o.continues(o.before) && !o.continues(o.after) }
+
+// standsApart is isWhole for a search that must miss nothing, so 41,42 is a list and not a number.
+func (o *occurrence) standsApart() bool {
+	ends := func(s side) bool { return isOneOf(s.peek(), delimiters) || !o.continues(s) }
+	return ends(o.before) && ends(o.after)
+}
 
 // continues reports whether the address, number or word goes on to one side.
 func (o *occurrence) continues(s side) bool {
@@ -318,10 +324,4 @@ func (o *occurrence) inQuotedName(quote rune) bool {
 	opening, start := start.next()
 	closing, end := end.next()
 	return opening == quote && closing == quote && isOneOf(start.skip(" \t\r\n").peek(), "{,") && end.skip(" ").peek() == ':'
-}
-
-// inLongerName reports whether several words are next to another, as Ann Lee is in Mary Ann Lee.
-func (o *occurrence) inLongerName() bool {
-	hasNeighbour := func(s side) bool { return s.peek() == ' ' && unicode.IsLetter(s.skip(" ").peek()) }
-	return bytes.IndexByte(o.value, ' ') >= 0 && (hasNeighbour(o.before) || hasNeighbour(o.after))
 }

@@ -46,6 +46,7 @@ func (q *erasureRequest) criteria() (c rowformat.Criteria) {
 			continue
 		}
 		c.Contains = append(c.Contains, r.payload[:len("row ")+strings.IndexByte(r.payload[len("row "):], ' ')+1])
+		c.Substring = true // so that the last space counts, and row 1 is not a part of row 12
 	}
 	if len(values) > 0 {
 		c.Where = map[string][]string{"row": values}

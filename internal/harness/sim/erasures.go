@@ -142,10 +142,11 @@ func (c *httpClient) erase() {
 	}
 	c.p.repeatErasure(c.p.ctx, k.beginErasure(prefix, c.rng, streamNames[:2]...), func(q *erasureRequest) error {
 		body, _ := json.Marshal(struct { // it cannot fail
-			Prefix   string              `json:"prefix"`
-			Contains []string            `json:"contains,omitempty"`
-			Where    map[string][]string `json:"where,omitempty"`
-		}{prefix, q.criteria().Contains, q.criteria().Where})
+			Prefix    string              `json:"prefix"`
+			Contains  []string            `json:"contains,omitempty"`
+			Substring bool                `json:"substring,omitempty"`
+			Where     map[string][]string `json:"where,omitempty"`
+		}{prefix, q.criteria().Contains, q.criteria().Substring, q.criteria().Where})
 		r := c.send(http.MethodPost, "erasures", string(body), http.Header{"Content-Type": {"application/json"}})
 		refusals := []string{"unpublished-rows", "unchecked-rows"}
 		// The rows were deleted, or lost before their upload.
