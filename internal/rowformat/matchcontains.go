@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/otlp/otlprow"
 )
 
 // place is what a text is in its row.
@@ -20,6 +21,8 @@ const (
 	inFieldName
 	// acrossFields is a whole document or header, for the values that have a name too, such as "id":42.
 	acrossFields
+	// acrossOTLPFields is the line that shows an OTLP record. Its colons are not in the row.
+	acrossOTLPFields
 	// inBinary has no boundaries that can be trusted.
 	inBinary
 	// inRemainder is the bytes of something that was searched in its decoded form.
@@ -259,7 +262,10 @@ func (m *containsMatcher) searchSqueezed(at place) {
 // counts reports whether an occurrence can change what is known of its value.
 func (m *containsMatcher) counts(e *textEntry, at place) bool {
 	known := m.findings.byValue[e.value()]
-	if at == acrossFields {
+	if at == acrossOTLPFields && !otlprow.MaySpanFields(m.set.valueOf(e)) {
+		return false
+	}
+	if at == acrossFields || at == acrossOTLPFields {
 		return known != wholeValue && known != wholeName && known != partOfName && spansFields(m.set.textOf(e))
 	}
 	if m.isUndecoded(at) {

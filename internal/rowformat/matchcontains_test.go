@@ -104,7 +104,7 @@ func TestSubstringsMatchAnywhereButInNames(t *testing.T) {
 func FuzzContains(f *testing.F) {
 	f.Add("ann|an|ann lee|42|é", `{"ann":"Ann+Lee 4,42 \u00e9%C3%A9\\x41","b":[42,"{\"an\":1}"]}`)
 	f.Add("strasse|it's", "a long line about the Straße, where it’s wet")
-	f.Add("a=b|1|x:", "\x0a\x08\x12\x06\x12\x04\x2a\x02\x18\x01")
+	f.Add("a=b|1|x:|:", "\x0a\x08\x12\x06\x12\x04\x2a\x02\x18\x01")
 	f.Fuzz(func(t *testing.T, list, data string) {
 		values := strings.Split(list, "|")
 		all, err := NewMatcher(Criteria{Contains: append(slices.Clone(values), "zq1", "zq2", "zq3", "zq4")})

@@ -3,6 +3,7 @@ package rowformat
 import (
 	"strings"
 	"testing"
+	"unicode/utf8"
 )
 
 func TestContainsKeepsLongerNames(t *testing.T) {
@@ -67,7 +68,7 @@ func TestFieldThatHoldsTheValueIsUncertain(t *testing.T) {
 		uncertain: []string{
 			`{"to":"Ann <ann@x.com>"}`, `{"to":"bob@x.com, ann@x.com"}`, `{"to":"mailto:ANN%40x.com?a=1"}`, `{"to":["bo","Ann <ann@x.com>"]}`, `{"to":"请联系ann@x.com谢谢"}`,
 			`{"to":{"address":"ann@x.com","name":"Ann"}}`, `{"to":[{"n":1,"a":{"n":2,"b":"Ann <ann@x.com>"}}]}`, `{"to":{"ann@x.com":true,"bo":1}}`, `{"to":"{\"n\":1,\"a\":\"ann@x.com\"}"}`,
-			`{"To":"ann@x.com"}`, `{"n":1,"TO":"Ann <ann@x.com>"}`, `{"n":1,"log":"{\"To\":\"ann@x.com\"}"}`, `{"to":"call +47 555 0103 now"}`, `{"to":"at 1.50 each"}`,
+			`{"To":"ann@x.com"}`, `{"n":1,"TO":"Ann <ann@x.com>"}`, `{"n":1,"log":"{\"To\":\"ann@x.com\"}"}`, `{"to":"call +47 555 0103 now"}`, `{"to":"at 1.50 each"}`, `{"to":"ann@x.com."}`,
 			`{"c":{"id":"41,42"}}`, `{"c":{"id":"41 42"}}`, `{"c":{"id":"users/42"}}`, `{"c":{"id":{"n":42.0,"v":1}}}`, `{"C":{"ID":42}}`, `{"c":{"Id":42}}`, `{"C.id":42}`,
 		},
 		others: []string{
@@ -76,4 +77,14 @@ func TestFieldThatHoldsTheValueIsUncertain(t *testing.T) {
 			`{"c":{"id":"550e8400-42-a716"}}`, `{"c":{"id":""}}`, `{"c":{"id":{}}}`,
 		},
 	}.check(t, Criteria{Where: map[string][]string{"to": {"ann@x.com", "+47 555 0103", "1.50"}, "c.id": {"42"}}, Combine: Any})
+}
+
+func FuzzSqueeze(f *testing.F) {
+	f.Add("1234567  8 \t9\u2009 é12345678 1234567\n")
+	f.Fuzz(func(t *testing.T, text string) {
+		want := strings.Join(strings.Fields("<"+text+">"), " ")
+		if got := string(squeeze([]byte("<" + text + ">"))); utf8.ValidString(text) && got != want {
+			t.Fatalf("got %q, want %q", got, want)
+		}
+	})
 }

@@ -41,7 +41,7 @@ func (m *containsMatcher) searchOTLP(payload []byte) bool {
 		}
 		if m.set.spansFields {
 			if m.rendered = record.AppendFullLine(m.rendered[:0]); m.mayHave(m.rendered) {
-				m.searchText(m.rendered, acrossFields)
+				m.searchText(m.rendered, acrossOTLPFields)
 			}
 		}
 	}

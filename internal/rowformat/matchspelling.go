@@ -117,8 +117,8 @@ func loosen(text []byte) []byte {
 
 // squeeze replaces each run of white space with one space, in place.
 func squeeze(text []byte) []byte {
-	done := 0
-	for at := 0; at < len(text); {
+	done := squeezedPrefix(text)
+	for at := done; at < len(text); {
 		c := text[at]
 		if c <= ' ' || c >= utf8.RuneSelf {
 			if r, size := utf8.DecodeRune(text[at:]); unicode.IsSpace(r) {
@@ -131,6 +131,18 @@ func squeeze(text []byte) []byte {
 		text[done], done, at = c, done+1, at+1
 	}
 	return text[:done]
+}
+
+// squeezedPrefix skips ASCII that has neither a control character nor two spaces in a row, a word at a time.
+func squeezedPrefix(text []byte) (n int) {
+	const spaces = ' ' * ones
+	for ; n+wordBytes < len(text); n += wordBytes {
+		w, next := binary.LittleEndian.Uint64(text[n:]), binary.LittleEndian.Uint64(text[n+1:])
+		if (w|below(w, ' ')|below((w^spaces)|(next^spaces), 1))&highBits != 0 {
+			break
+		}
+	}
+	return n
 }
 
 // trimText removes the outer white space of a value, including what cannot be seen.

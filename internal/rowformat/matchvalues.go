@@ -134,12 +134,24 @@ func (t *fieldTest) compare(field []byte) {
 		return
 	}
 	t.compareText(text, isString)
-	if isString && len(t.lengths) > 0 && len(t.fieldKey) > t.lengths[0] {
+	if isString && len(t.lengths) > 0 && len(t.fieldKey) > t.lengths[0] && !isOneValue(t.fieldKey) {
 		t.steps++
 		t.compareParts(text)
 		t.steps--
 	}
 }
+
+// isOneValue accepts the key of a usual address or ID, of which no part is whole.
+func isOneValue(key []byte) bool {
+	for _, c := range key {
+		if !isLowerOrDigit(c) && c != '.' && c != '@' && c != '-' && c != '_' {
+			return false
+		}
+	}
+	return isLowerOrDigit(key[0]) && isLowerOrDigit(key[len(key)-1])
+}
+
+func isLowerOrDigit(c byte) bool { return c-'a' <= 'z'-'a' || c-'0' <= 9 }
 
 // compareParts finds the values that are whole inside a longer text. It looks up the parts that have
 // the length of some key, so the values need no second table.
@@ -185,8 +197,7 @@ func squeezeGaps(text []byte) []byte {
 
 // mayDivide rules out the offsets inside a character, or inside a word of ASCII, in a loosened text.
 func mayDivide(loose []byte, at int) bool {
-	isPlain := func(c byte) bool { return c-'a' <= 'z'-'a' || c-'0' <= 9 }
-	return utf8.RuneStart(byteAt(loose, at)) && (!isPlain(byteAt(loose, at)) || !isPlain(byteAt(loose, at-1)))
+	return utf8.RuneStart(byteAt(loose, at)) && (!isLowerOrDigit(byteAt(loose, at)) || !isLowerOrDigit(byteAt(loose, at-1)))
 }
 
 func (t *fieldTest) compareText(text []byte, isString bool) {
