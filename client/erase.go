@@ -16,17 +16,18 @@ import (
 )
 
 // ErrUnchecked accompanies the result of an erasure that has kept rows which may match, because they are
-// uncertain or could not be searched. The certain matches are erased.
+// uncertain, could not be searched, or are in streams of the prefix that the token does not cover. The
+// certain matches are erased.
 var ErrUnchecked = errors.New("some rows could not be checked")
 
 // EraseRequest selects rows to erase. Set exactly one of Stream, Topic, Prefix and AllStreams. A row is
-// erased if any value certainly matches. The values are neither stored nor logged, and the request prints as "(redacted)".
+// erased if it certainly matches. The values are neither stored nor logged, and the request prints as "(redacted)".
 type EraseRequest struct {
 	Stream, Topic, Prefix string
 	AllStreams            bool
 
 	// Where has the values of each dotted path in a JSON payload. "42" matches that string and that number,
-	// and so does that value inside JSON's quotes. Several paths need All or Any.
+	// and so does that value inside JSON's quotes.
 	Where map[string][]string
 	// Contains has whole values to find in any case, in the payload, key, headers and transaction ID. A row that
 	// has one only as a part of a longer address, number or word is uncertain, unless Substring is set.
@@ -36,8 +37,12 @@ type EraseRequest struct {
 	Keys []string
 	// Positions are positions or tokens in Stream, or PARTITION:OFFSET in Topic.
 	Positions []string
-	// All means that a row must match each path of Where, and Contains and Keys if they are set. Any means that one is enough.
+	// Each path of Where is a condition, and so are Contains and Keys. Any of its values meets a condition. Several
+	// conditions need All, if a row must meet each of them, or Any. Positions add their rows to the matches.
 	All, Any bool
+	// MaybeLists repeats up to 200 values that a person has typed with a comma or a semicolon, and may have meant
+	// as several. The request is refused if one matches no row, unless it has matched in an earlier erasure.
+	MaybeLists []string
 
 	// Reference is stored in the receipt. A later request with the same reference continues its receipt.
 	Reference string
@@ -107,7 +112,8 @@ type Erased struct {
 	Streams int `json:"streams"`
 	// SelectedStreams were searched.
 	SelectedStreams int `json:"selected_streams"`
-	// LimitedTo has the prefixes that were searched, if the token covers only a part of the selection.
+	// LimitedTo has the prefixes that were searched, if the token covers only a part of the selection. The
+	// result then comes with ErrUnchecked.
 	LimitedTo []string `json:"limited_to,omitempty"`
 	// Matches counts the rows of each value, and UnmatchedValues the values without one.
 	Matches         ValueMatches `json:"matches,omitzero"`
@@ -168,7 +174,7 @@ func (c *Client) Erase(ctx context.Context, r EraseRequest) (Erased, error) {
 		return Erased{}, fmt.Errorf("erase: %w: %s runs an older release, which could delete other rows than these; upgrade it, or use another writer", ErrInvalid, p.Server)
 	case err != nil:
 		return Erased{}, err
-	case out.Unchecked > 0: // a server of release 0.7.0 sends no error
+	case out.Unchecked > 0 || len(out.LimitedTo) > 0: // a server of release 0.7.0 sends no error
 		return out, fmt.Errorf("erase: %w", ErrUnchecked)
 	}
 	return out, nil
@@ -249,9 +255,11 @@ func (r *EraseRequest) body() ([]byte, error) {
 		Any          bool  `json:"any,omitempty"`
 		KeepReviewed bool  `json:"keep_reviewed,omitempty"`
 		ShowRows     bool  `json:"show_rows,omitempty"`
+
+		MaybeLists []string `json:"maybe_lists,omitempty"`
 	}{
 		Stream: r.Stream, Topic: r.Topic, Where: r.Where, Contains: r.Contains, Positions: r.Positions, Reference: r.Reference, DryRun: r.DryRun,
-		All: r.All, Any: r.Any, KeepReviewed: r.KeepReviewed, ShowRows: r.Show != nil,
+		All: r.All, Any: r.Any, KeepReviewed: r.KeepReviewed, ShowRows: r.Show != nil, MaybeLists: r.MaybeLists,
 	}
 	// A server of release 0.7.0 would match substrings and any of several paths. It refuses this field, even if it is false.
 	if r.Substring || len(r.Contains) > 0 || len(r.Where) > 1 {

@@ -1,9 +1,11 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
@@ -18,7 +20,8 @@ import (
 
 const eventErase = "erase"
 
-// ErrUnchecked accompanies the result of an erasure that has kept rows which may match.
+// ErrUnchecked accompanies the result of an erasure that has kept rows which may match, or whose token
+// covers only a part of its prefix.
 var ErrUnchecked = errors.New("some rows may match, and were kept")
 
 // Erase selects rows to erase: those of one stream, topic or prefix that match, or are at one of the positions.
@@ -33,6 +36,8 @@ type Erase struct {
 	Digest uint64
 	// Fields, if set, returns the paths that the matches test, by whether a searched row had them.
 	Fields func() (seen, unseen []string)
+	// MustMatch has the values that are a mistake if they match no row.
+	MustMatch []RequiredValue
 	// Judge, if set, can refuse the request after the search, before anything is erased.
 	Judge func(*streamops.Findings) error
 	// HasKeys means that some of the values are Kafka keys, and ByKeyOnly that all are.
@@ -46,6 +51,15 @@ type Erase struct {
 	DryRun       bool
 	// Show, if set, gets the rows that a dry run has found. It needs the right to read them.
 	Show func(*streamops.FoundRow) error
+}
+
+// RequiredValue refuses a request in which it matches no row, unless it has matched in an earlier erasure.
+type RequiredValue struct {
+	// Value is its number in the verdicts.
+	Value int
+	// Hint recognises it in a later request. The receipt stores a hash of that, so it must not identify the value.
+	Hint    string
+	Refusal error
 }
 
 // Erased is the result of Erase. Its counts are those of this call.
@@ -69,8 +83,8 @@ type Erased struct {
 // that begins after it has returned a result returns them (I17). For a limited token, a prefix covers
 // only that token's streams.
 //
-// If rows that may match remain, it returns the result and ErrUnchecked, also in a dry run. After any
-// other error, all or none are erased; repeat it.
+// If rows that may match remain, or the token has limited the search, it returns the result and
+// ErrUnchecked, also in a dry run. After any other error, all or none are erased; repeat it.
 func (s *Session) Erase(ctx context.Context, q Erase) (Erased, error) {
 	e := &erasing{Session: s, q: q}
 	if err := e.check(ctx); err != nil {
@@ -102,14 +116,29 @@ func (e *erasing) result() Erased {
 
 // uncheckedError decides for every interface whether a request with a result has failed.
 func (e *Erased) uncheckedError() error {
-	if e.Unchecked == 0 {
+	var gaps []string
+	if rows := printable.Count(e.Unchecked, "row"); e.Unchecked > 0 && e.Receipt.ID == "" {
+		gaps = append(gaps, fmt.Sprintf("the dry run could not rule out %s; review them", rows))
+	} else if e.Unchecked > 0 {
+		gaps = append(gaps, fmt.Sprintf("the certain matches are erased, but receipt %s does not cover %s; review them, and then erase or keep them with its reference", e.Receipt.ID, rows))
+	}
+	if len(e.LimitedTo) > 0 {
+		gaps = append(gaps, LimitAdvice(e.LimitedTo, cmp.Or(e.Receipt.Reference, e.Receipt.ID)))
+	}
+	if len(gaps) == 0 {
 		return nil
 	}
-	rows := printable.Count(e.Unchecked, "row")
-	if e.Receipt.ID == "" {
-		return fmt.Errorf("%w: the dry run could not rule out %s; review them", ErrUnchecked, rows)
+	return fmt.Errorf("%w: %s", ErrUnchecked, strings.Join(gaps, "; also, "))
+}
+
+// LimitAdvice says how to narrow or finish an erasure that a token has limited. A dry run has no reference.
+func LimitAdvice(limitedTo []string, reference string) string {
+	advice := fmt.Sprintf("the token covers only %s, so the other streams of the prefix were not searched; "+
+		"narrow the prefix to the token's, or repeat the request with a token that covers the whole prefix", printable.List(limitedTo))
+	if reference == "" {
+		return advice
 	}
-	return fmt.Errorf("%w: the certain matches are erased, but receipt %s does not cover %s; review them, and then erase or keep them with its reference", ErrUnchecked, e.Receipt.ID, rows)
+	return fmt.Sprintf("%s and with the reference %q, which completes the receipt", advice, reference)
 }
 
 // erasing is one call of Erase.
@@ -180,6 +209,7 @@ func (e *erasing) attempt(ctx context.Context) error {
 		return err
 	}
 	e.found.AddUnseen(unseen)
+	e.commit.Search = erasure.Search{Digest: e.digest(), Began: began, LimitedTo: e.limitedTo, Reviewed: e.q.KeepReviewed}
 	if err := e.judge(ctx); err != nil {
 		return err
 	}
@@ -189,7 +219,6 @@ func (e *erasing) attempt(ctx context.Context) error {
 	if err := e.checkUnprotected(ctx); err != nil { // the search may have taken long
 		return err
 	}
-	e.commit.Search = erasure.Search{Digest: e.digest(), Began: began, LimitedTo: e.limitedTo, Reviewed: e.q.KeepReviewed}
 	return e.streams.CommitErasure(ctx, e.found, &e.commit)
 }
 

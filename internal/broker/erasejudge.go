@@ -20,7 +20,7 @@ import (
 // judge follows the whole search, and precedes the commit.
 func (e *erasing) judge(ctx context.Context) error {
 	e.commit.Request.Named = nil // of an earlier attempt
-	for _, check := range []func(context.Context) error{e.checkSelectionExists, e.checkFieldsExist, e.checkPositionsExist, e.checkReviewed} {
+	for _, check := range []func(context.Context) error{e.checkSelectionExists, e.checkFieldsExist, e.checkPositionsExist, e.checkValuesMatch, e.checkReviewed} {
 		if err := check(ctx); err != nil {
 			return err
 		}
@@ -127,23 +127,32 @@ func (e *erasing) checkPositionsExist(ctx context.Context) error {
 	return e.unlessErasedBefore(ctx, fmt.Errorf("%w: no row is or was at %s, so nothing was erased; check the positions and the selection", ErrInvalid, places), name)
 }
 
+// checkValuesMatch notes the values that have matched, so that the request can be repeated.
+func (e *erasing) checkValuesMatch(ctx context.Context) error {
+	for _, v := range e.q.MustMatch {
+		name := e.nameOf("value", v.Hint)
+		if e.found.Values[v.Value].Rows > 0 {
+			e.commit.Request.Named = append(e.commit.Request.Named, name)
+			continue
+		}
+		if err := e.unlessErasedBefore(ctx, v.Refusal, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // checkReviewed refuses a review of rows that no earlier request has listed.
 func (e *erasing) checkReviewed(ctx context.Context) error {
-	kept := e.found.Unchecked - e.found.Unseen
-	if !e.q.KeepReviewed || kept == 0 {
+	if !e.q.KeepReviewed {
 		return nil
 	}
-	receipts, err := erasure.Find(ctx, e.State(), e.q.Reference)
-	if err != nil {
-		return err
+	search := e.found.AddTo(e.commit.Search)
+	err := erasure.CheckReview(ctx, e.State(), &e.commit.Request, &search)
+	if IsAny(err, erasure.ErrOtherSearch, erasure.ErrNotListed) {
+		return fmt.Errorf("%w: %w, so nothing was changed; send the request without the review, and review the rows that it lists", ErrInvalid, err)
 	}
-	if slices.ContainsFunc(receipts, func(r erasure.Receipt) bool {
-		return r.Selection == e.selection && r.Unchecked+r.Coverage.Review.Rows >= kept
-	}) {
-		return nil
-	}
-	return fmt.Errorf("%w: the search has left %s unchecked, and no receipt with this reference and selection lists as many, so nothing was changed; "+
-		"send the request without the review, and review the rows that it lists", ErrInvalid, printable.Count(kept, "row"))
+	return err
 }
 
 // digest identifies what the request searches, and for what.

@@ -28,12 +28,15 @@ func (a *deleteCommands) eraseCommand() *cobra.Command {
 		Short: "Permanently delete the rows that match a field, text, key or position",
 		Long: "Only rows that certainly match a value are deleted. The flags can be repeated, and all values cost one pass over the selection. " +
 			"A file has one value per line, and - is standard input. The values are never stored or logged; those that match no row are reported by line number.\n\n" +
+			"Each path of --where is a condition, and so are the texts and the keys. Any of its values meets a condition. Several conditions need --all or --any. Positions add their rows to the matches.\n\n" +
 			"It covers every row that was acknowledged before it. Once it returns, no new read returns those rows, and all others keep their positions. " +
 			"An auditor then removes the bytes from the bucket; see strandline receipts. If a compacted key's newest value is erased, so are its older ones.\n\n" +
 			"On a terminal, it shows the count and asks first. Elsewhere it needs --yes. After an interruption, run the same command again.\n\n" +
 			"Rows that may match, or cannot be read, are kept and listed. The exit code is then 3, and the receipt ends as partial. " +
-			"Review them with --dry-run --show-rows. Then use the same --reference to erase them with --position, or to keep them with --keep-reviewed.\n\n" +
-			"Nothing is deleted if a prefix, field or position names nothing, if a value is a placeholder such as - or NULL, or if one value of a list matches most rows.",
+			"Review them with --dry-run --show-rows. Then use the same --reference to erase them with --position, or to keep them with --keep-reviewed. " +
+			"The exit code is also 3 if a limited token covers only a part of the prefix.\n\n" +
+			"Nothing is deleted if a prefix, field or position names nothing, if a value is a placeholder such as - or NULL, if one value of a list matches most rows, " +
+			"or if a flag's value has a comma or a semicolon and matches no row.",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 { // not quoted, because it may be part of a value
 				return usage("erase takes only flags; quote a value that has spaces, and repeat a flag for each value")

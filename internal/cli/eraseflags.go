@@ -43,8 +43,8 @@ func (f *eraseFlags) register(flags *pflag.FlagSet) {
 	} {
 		f.values[flag[0]] = flags.StringArray(flag[0], nil, flag[1])
 	}
-	flags.BoolVar(&f.all, "all", false, "a row must match every path of --where, and also --contains and --key if they are given")
-	flags.BoolVar(&f.any, "any", false, "a row needs to match only one of several paths of --where")
+	flags.BoolVar(&f.all, "all", false, "a row must meet every condition: each path of --where, --contains and --key")
+	flags.BoolVar(&f.any, "any", false, "a row needs to meet only one of several conditions")
 	flags.BoolVar(&f.substring, "substring", false, "--contains also matches a part of a longer address, number or word")
 	flags.StringVar(&f.reference, "reference", "", "store this text in the receipt, such as a ticket number; use no personal data")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "count the rows and delete nothing")
@@ -126,8 +126,8 @@ func (r *eraseRequest) checkChoices() error {
 	switch {
 	case r.All && r.Any:
 		return usage("--all and --any exclude each other; choose one")
-	case len(r.Where) > 1 && !r.All && !r.Any:
-		return usage("--where has different paths; add --all if a row must match each of them, or --any if one is enough")
+	case len(r.Where)+min(len(r.Contains), 1)+min(len(r.Keys), 1) > 1 && !r.All && !r.Any:
+		return usage("there are several conditions (each path of --where, --contains, and --key); add --all if a row must meet each of them, or --any if one is enough")
 	case r.All && len(r.Positions) > 0:
 		return usage("--position erases its row whatever that has, so it cannot be combined with --all; use a separate command")
 	case r.Substring && len(r.Contains) == 0:
@@ -182,6 +182,11 @@ func (v *valueReader) noteTyped(flag string, name listName, count int) {
 func (v *valueReader) list(flag string, name listName, typed, files []string) ([]string, error) {
 	values := slices.Clone(typed)
 	v.noteTyped(flag, name, len(typed))
+	for _, value := range typed {
+		if flag != "position" && strings.ContainsAny(value, ",;") {
+			v.MaybeLists = append(v.MaybeLists, value)
+		}
+	}
 	for _, file := range files {
 		data, err := v.contents(file)
 		if err != nil {

@@ -18,6 +18,9 @@ func TestValueFilesReadAlike(t *testing.T) {
 		"42,\nJosé M,,\n,\n", ";42\n;José M;\n", "42\t\nJosé M\t\n", `"42",""` + "\n" + `"Jos\u00e9 M"`, "'42',\n'José M'\n", `="42"` + "\nJosé M",
 		"ID\n" + clean, `"customer.id"` + "\n" + clean, "   who  \n--------\n 42\n \n José M\n(3 rows)\n\n", "id\n42\nJosé M\n(2 rows)\n",
 		"+--------+\n| who    |\n+--------+\n| 42     |\n| José M |\n+--------+\n2 rows in set (0.00 sec)\n",
+		"┌─────────┐\n│   who   │\n│ varchar │\n├─────────┤\n│      42 │\n│         │\n│ José M  │\n└─────────┘\n",
+		"┌─────────┐\n│   who   │\n│ varchar │\n├─────────┤\n│ 42      │\n│ José M  │\n├─────────┤\n│ 2 rows  │\n└─────────┘\n",
+		"┌────────┐\n│  who   │\n├────────┤\n│ 42     │\n│ José M │\n└────────┘\n", "|  who   |\n|--------|\n| 42     |\n| José M |\n",
 	} {
 		if got, err := readValueFile([]byte(text), "where", "customer.id"); err != nil || !slices.Equal(got.values, []string{"42", "José M"}) {
 			t.Errorf("%q: got %q, %v", text, got.values, err)
@@ -32,6 +35,12 @@ func TestValueFilesReadAlike(t *testing.T) {
 		"\n\n": "no values", "42\nJos\xe9\n": "line 2", string(wide[2:]): "line 1", "42\nJos,7\n": "line 2", "42,\n,Jos\n": "line 2",
 		"phone\nJos\n": "line 1", "Report 7\n\nCustomer ID\nJos\n": "line 3", "Jostelefon\n+47 555\n": "line 1", "id|email\n7|Jos\n": "line 1",
 		" a | b\n---+---\n 1 | Jos\n": "line 3", "42\n4.7555E+11\n": "line 2", "\"Jos\nM\"\n": "line 1", `"Jos\tom"`: "line 1",
+		// These tables have no header, omit rows, shorten or wrap a value, or have two columns.
+		"+-----+\n| Jos |\n| 7   |\n+-----+\n": "line 2", "┌─────┐\n│ Jos │\n│ 7   │\n└─────┘\n": "line 2", "7\n│ Jos │\n": "line 2",
+		"│ a │\n├───┤\n│ 7 │\n│ · │\n│ 9 │\n": "line 4", "│ a │\n├───┤\n│ 7 │\n├───┤\n│ 90 rows (40 shown) │\n": "line 5",
+		"│ a │\n├───┤\n│ Jos… │\n": "line 3", "| a |\n+---+\n| Jos |\n| M |\n+---+\n| 7 |\n": "line 6", "  who = Jos\n": "line 1",
+		"| a |\n|---|\n| " + strings.Repeat("Jos", 20) + " |\n| M |\n": "line 3", "| a | b |\n|---|---|\n| Jos |   |\n": "line 3",
+		"┌────────┐\n│   id   │\n│ int32  │\n├────────┤\n│ 0 rows │\n└────────┘\n": "no values",
 	} {
 		if _, err := readValueFile([]byte(text), "contains", ""); err == nil || !strings.Contains(err.Error(), place) || strings.Contains(err.Error(), "Jos") {
 			t.Errorf("%q: got %v", text, err)
@@ -69,6 +78,24 @@ func TestEraseNamesLinesButNoValues(t *testing.T) {
 	erase(list, "--yes --reference T-1 --keep-reviewed --json").want(t, exitOK, `"reviewed": 1`, `"lines"`)
 }
 
+func TestEraseRefusesAListInOneFlag(t *testing.T) {
+	t.Parallel()
+	w := startWriter(t, nil, t.TempDir())
+	cli(t, `{"id":100,"name":"Berg,Jos"}`+"\n"+`{"id":101,"name":"Liv"}`+"\n", "append", "s", "--format", "lines", "--server", w.url).want(t, exitOK)
+	erase := func(list, flags string) result {
+		return cli(t, list, with(strings.Fields("erase --stream s --yes --reference T-1 "+flags), "--server", w.url)...)
+	}
+	erase("", "--where id=100,101").want(t, exitUsage, "value 1 of --where id", "repeat the flag")
+	erase("", "--contains Liv --contains a@x.no;b@x.no").want(t, exitUsage, "value 2 of --contains", "repeat the flag")
+	if got := cli(t, "", "receipts", "ls", "--server", w.url); strings.Contains(got.out, "T-1") {
+		t.Errorf("a refusal has a receipt: %s", got.out)
+	}
+	erase("", "--where name=Berg,Jos").want(t, exitOK, "Erased 1 row")
+	erase("", "--where name=Berg,Jos").want(t, exitOK, "Erased 0 rows")
+	erase("", "--where name=Liv,Jos").want(t, exitUsage, "repeat the flag")
+	erase(`"Liv,Jos"`, "--where-file name=-").want(t, exitOK, "Erased 0 rows")
+}
+
 func TestEraseRefusesUnclearCommands(t *testing.T) {
 	t.Parallel()
 	for line, flag := range map[string]string{
@@ -77,6 +104,7 @@ func TestEraseRefusesUnclearCommands(t *testing.T) {
 		"--stream s --contains M Jos": "quote", "--topic t --key-base64 Jos": "--key-base64", "--stream s --key-file - --contains-file -": "standard input",
 		"--stream s --contains Jos": "--yes", "--stream s --where a=Jos --where b=Jos --yes": "--all", "--stream s --key Jos --substring": "--contains",
 		"--stream s --key Jos --show-rows --yes": "--dry-run", "--stream s --key Jos --keep-reviewed": "--reference", "--stream s --position-file -": "line 1",
+		"--stream s --where a=Jos --contains Jos --yes": "--all", "--topic t --where a=Jos --key Jos --yes": "--all", "--topic t --contains-file - --key Jos --yes": "--all",
 	} {
 		got := cli(t, "Jos\n", strings.Fields("erase --dir "+t.TempDir()+" "+line)...)
 		got.want(t, exitUsage, flag)

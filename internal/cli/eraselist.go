@@ -22,8 +22,6 @@ import (
 const maxValueFileBytes = 2 * (rowformat.MaxMatchBytes + 2*rowformat.MaxMatchValues)
 
 var (
-	tableRule   = regexp.MustCompile(`^[-+=|: \x{2500}-\x{257f}]{3,}$`)
-	tableFooter = regexp.MustCompile(`^(\(\d+ rows?( affected)?\)|\d+ rows? (in set|selected).*)$`)
 	// roundedNumber is how a spreadsheet saves a long ID. The rounded number may be someone else's.
 	roundedNumber = regexp.MustCompile(`^\d([.,]\d+)?[eE]\+\d+$`)
 	positionForm  = regexp.MustCompile(`^[\d.:et]*\d$`)
@@ -48,8 +46,8 @@ type listReader struct {
 	flag string // where, contains, key or position
 	path string // of where
 
-	inTable   bool // a header with a rule line has passed
-	column    int  // of the earlier values
+	table     printedTable
+	column    int // of the earlier values
 	hasHeader bool
 }
 
@@ -68,7 +66,8 @@ func readValueFile(data []byte, flag, path string) (valueFile, error) {
 		if !utf8.ValidString(line) || strings.Contains(line, "\x00") {
 			return valueFile{}, fmt.Errorf("line %d: %w; save the file as UTF-8", number, textfile.ErrEncoding)
 		}
-		if l.skipDecoration(line, text) {
+		if l.table.skip(line, text, len(l.values) > 0) {
+			l.hasHeader = l.hasHeader || l.table.begun
 			continue
 		}
 		if err := l.add(line, number); err != nil {
@@ -82,24 +81,6 @@ func readValueFile(data []byte, flag, path string) (valueFile, error) {
 		return valueFile{}, fmt.Errorf("line %d %w", l.lines[0], errHeader)
 	}
 	return l.valueFile, nil
-}
-
-// skipDecoration reports whether a line is the header, a rule or the footer of a table that a query tool has printed.
-func (l *listReader) skipDecoration(line, rest string) bool {
-	trimmed := trimBlank(line)
-	if tableRule.MatchString(trimmed) {
-		isTopBorder := strings.HasPrefix(trimmed, "+-") || strings.ContainsAny(trimmed, "┌╭")
-		return l.inTable || isTopBorder
-	}
-	if l.inTable || len(l.values) > 0 || trimmed == "" {
-		return tableFooter.MatchString(trimmed)
-	}
-	// A line of dashes can also stand for an empty cell, and then follows a value.
-	next, _, _ := strings.Cut(rest, "\n")
-	isPadded := strings.IndexAny(line, " |│") == 0
-	l.inTable = tableRule.MatchString(trimBlank(next)) && (isPadded || columnName.MatchString(trimmed))
-	l.hasHeader = l.hasHeader || l.inTable
-	return l.inTable
 }
 
 func (l *listReader) add(line string, number int) error {
@@ -153,12 +134,11 @@ func (l *listReader) firstLooksLikeHeader() bool {
 
 // onlyCell returns the one cell of a line that is not empty, if it has any.
 func (l *listReader) onlyCell(line string) (value string, _ error) {
-	if l.inTable {
-		cell := trimBlank(strings.Trim(trimBlank(line), "|│"))
-		if strings.Contains(cell, " | ") || strings.Contains(cell, "│") {
-			return "", errSecondColumn
-		}
-		return cell, nil
+	if l.table.begun {
+		return l.table.cell(line)
+	}
+	if strayTableLine.MatchString(trimBlank(line)) {
+		return "", errors.New("looks like a part of a table that cannot be read; " + saveAsCSV + ", or put the line in double quotes if it is a value")
 	}
 	if trimmed := trimBlank(line); strings.HasPrefix(trimmed, "{") && json.Valid([]byte(trimmed)) { // as the keys of Kafka Connect are
 		return trimmed, nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -168,7 +169,7 @@ func matchText(e *client.Erased) string {
 		text += fmt.Sprintf("\nKeeping %s that you have reviewed.", rowCount(e.Reviewed))
 	}
 	if len(e.LimitedTo) > 0 {
-		text += fmt.Sprintf("\nThe token's streams limited the search to the prefixes %s. To search all, use a token without limits.", printable.List(e.LimitedTo))
+		text += fmt.Sprintf("\nThe token's streams limited the search to the prefixes %s.", printable.List(e.LimitedTo))
 	}
 	return text
 }
@@ -219,14 +220,17 @@ func uncheckedText(e *client.Erased) string {
 }
 
 // nextStepsText leaves rows that are not uncertain to their reasons, which have advice of their own.
-func nextStepsText(e *client.Erased) string {
+func nextStepsText(e *client.Erased) (text string) {
+	if len(e.LimitedTo) > 0 {
+		text = "strandline: " + broker.LimitAdvice(e.LimitedTo, cmp.Or(e.Reference, e.Receipt)) + "\n"
+	}
 	if e.Uncertain == 0 {
-		return ""
+		return text
 	}
 	if e.DryRun {
-		return "Review the uncertain rows, which --show-rows prints. An erasure keeps them, and exits with code 3.\n"
+		return text + "Review the uncertain rows, which --show-rows prints. An erasure keeps them, and exits with code 3.\n"
 	}
-	return fmt.Sprintf("Review the uncertain rows with --dry-run --show-rows. Then, with --reference %q:\n"+
+	return text + fmt.Sprintf("Review the uncertain rows with --dry-run --show-rows. Then, with --reference %q:\n"+
 		"  erase the person's rows with --stream STREAM --position POSITION, and\n"+
 		"  repeat this command with --keep-reviewed to keep the others.\n", cmp.Or(e.Reference, e.Receipt))
 }

@@ -86,14 +86,14 @@ func eraseQuery(r *sdk.EraseRequest, newDecoder func() rowformat.RecordDecoder) 
 	}
 	matcher, err := rowformat.NewMatcher(criteria)
 	if errors.Is(err, rowformat.ErrCombine) {
-		return q, fmt.Errorf("%w: where has different paths; set all if a row must match each of them, or any if one is enough", broker.ErrInvalid)
+		return q, fmt.Errorf("%w: there are several conditions (each path of where, contains, and keys); set all if a row must meet each of them, or any if one is enough", broker.ErrInvalid)
 	}
 	if err != nil {
 		return q, fmt.Errorf("%w: %w", broker.ErrInvalid, err)
 	}
 	matcher.SetDecoders(newDecoder)
 	q.NewMatch, q.Values, q.Digest = matcher.NewEraseMatch, matcher.Values(), digestOf(r)
-	q.Fields, q.Judge = fieldsOf(r, matcher), refuseBroadValues(r)
+	q.Fields, q.Judge, q.MustMatch = fieldsOf(r, matcher), refuseBroadValues(r), requiredValues(r)
 	q.HasKeys, q.ByKeyOnly = len(r.Keys) > 0, criteria.OnlyKeys()
 	return q, nil
 }
@@ -103,6 +103,8 @@ func criteriaOf(r *sdk.EraseRequest) (rowformat.Criteria, error) {
 	switch {
 	case len(r.Positions) > rowformat.MaxMatchValues:
 		return criteria, fmt.Errorf("one request can have %d positions; split them", rowformat.MaxMatchValues)
+	case len(r.MaybeLists) > maxMaybeLists:
+		return criteria, fmt.Errorf("one request can have %d typed values with a comma or a semicolon (maybe_lists); put them in a file, in quotes", maxMaybeLists)
 	case r.All && r.Any:
 		return criteria, errors.New("all and any exclude each other; choose one")
 	case r.All && len(r.Positions) > 0:

@@ -33,8 +33,14 @@ func TestEraseStaysWithinTheTokenAtEveryWriter(t *testing.T) {
 	x.want(403, "viewer", postErasure, `{"prefix":"","contains":"row"}`)
 	x.want(403, "a", "DELETE /v1/retention?prefix=&dry_run=true", "") // how a command checks its token for all streams
 
-	var got sdk.Erased
-	x.near.site.must(json.Unmarshal([]byte(x.want(200, "a", postErasure, `{"prefix":"","contains":["ROW"],"reference":"T-1"}`)), &got))
+	x.want(409, "a", postErasure, `{"prefix":"","contains":"row","dry_run":true}`)
+	x.want(200, "a", postErasure, `{"prefix":"a/","contains":"row","dry_run":true}`)
+	var p problem
+	x.near.site.must(json.Unmarshal([]byte(x.want(409, "a", postErasure, `{"prefix":"","contains":["ROW"],"reference":"T-1"}`)), &p))
+	if p.Code != "unchecked-rows" || p.Result == nil || !strings.Contains(p.Detail, `"a/"`) {
+		t.Fatalf("%+v", p)
+	}
+	got := p.Result
 	if got.Rows != 2 || got.Searched != 2 || got.State != "pending" || got.Reference != "T-1" || strings.Join(got.LimitedTo, " ") != "a/ c/" {
 		t.Fatalf("%+v", got)
 	}
@@ -142,8 +148,10 @@ func TestEraseRefusesValuesThatIdentifyNobody(t *testing.T) {
 			t.Errorf("%s: %s", fields, p.Detail)
 		}
 	}
-	if p := x.erasureProblem(400, `"where":{"tenant":"t1","phone":"555-0103"}`); !strings.Contains(p.Detail, "all") {
-		t.Errorf("several paths: %s", p.Detail)
+	for _, fields := range []string{`"where":{"tenant":"t1","phone":"555-0103"}`, `"where":{"tenant":"t1"},"contains":"555-0103"`} {
+		if p := x.erasureProblem(400, fields); !strings.Contains(p.Detail, "set all") {
+			t.Errorf("%s: %s", fields, p.Detail)
+		}
 	}
 	x.erasureProblem(400, `"where":{"Phone":"555-0103"}`)
 	for fields, want := range map[string]string{
@@ -173,6 +181,12 @@ func TestEraseFailsWithItsResultIfRowsAreUncertain(t *testing.T) {
 	got := x.want(200, "root", postErasure, `{"stream":"people","contains":"ann@example.com","reference":"T-1","keep_reviewed":true}`)
 	if !strings.Contains(got, `"unchecked":0,"reviewed":9`) || !strings.Contains(got, p.Result.Receipt) {
 		t.Errorf("the review: %s", got)
+	}
+}
+
+func TestReceiptSaysThatSalvageKeepsAQuarantine(t *testing.T) {
+	if text := strings.Join(notCovered(), " "); !strings.Contains(text, "quarantine rm") {
+		t.Error(text)
 	}
 }
 

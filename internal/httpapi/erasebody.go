@@ -103,11 +103,13 @@ func setEraseField(r *eraseBody, name string, value []byte) (err error) {
 		r.Keys, err = appendValues(r.Keys, value)
 	case "keys_base64":
 		r.Keys, err = appendBase64Values(r.Keys, value)
+	case "maybe_lists":
+		r.MaybeLists, err = appendValues(nil, value)
 	case "positions":
 		r.Positions, err = appendValues(nil, value)
 	default:
 		return errors.New("the body has an unknown field; use stream, prefix, topic, where, contains, keys, keys_base64, positions, " +
-			"substring, all, any, reference, keep_reviewed, dry_run and show_rows")
+			"substring, all, any, maybe_lists, reference, keep_reviewed, dry_run and show_rows")
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)

@@ -22,6 +22,9 @@ import (
 // minBroadRows spares a small selection, in which one person easily has most rows.
 const minBroadRows = 5
 
+// maxMaybeLists is below the number of hashes that a receipt keeps.
+const maxMaybeLists = 200
+
 // ValueError refuses an erasure because of one of its values. It is a broker.ErrInvalid.
 type ValueError struct{ sdk.RefusedValue }
 
@@ -106,6 +109,23 @@ func refuseBroadValues(r *sdk.EraseRequest) func(*streamops.Findings) error {
 		}
 		return nil
 	}
+}
+
+// requiredValues catches several values that were typed as one. A hint has only 16 bits of its value's hash.
+func requiredValues(r *sdk.EraseRequest) (required []broker.RequiredValue) {
+	for _, l := range valueListsOf(r) {
+		for _, value := range r.MaybeLists {
+			i := slices.Index(l.values, value)
+			if i < 0 {
+				continue
+			}
+			required = append(required, broker.RequiredValue{
+				Value: l.first + i, Hint: fmt.Sprintf("%s %q %x", l.name, l.path, xxhash.Sum64String(value)>>48),
+				Refusal: l.refuse(i, "has a comma or a semicolon, and matches no row; repeat the flag for each value, or write it in double quotes in a file if it is one value"),
+			})
+		}
+	}
+	return required
 }
 
 // matchesOf arranges the counts like the request, and counts the values without a row.

@@ -520,7 +520,7 @@ paths:
       description: >-
         Covers every row that was acknowledged before the request. Once it has succeeded, no new read returns those rows.
         The values are never stored or logged. It has no time limit and can be repeated.
-        Only certain matches are deleted. If rows that may match remain, it fails with unchecked-rows, and the problem has the result.
+        Only certain matches are deleted. If rows that may match remain, or the token covers only a part of the prefix, it fails with unchecked-rows, and the problem has the result.
         After 10 seconds, or with the first shown row, it sends status 200, and then a space every 10 seconds.
         A later failure arrives as error, and breaks the response off.
       requestBody:
@@ -2164,11 +2164,11 @@ components:
         streams: {type: array, minItems: 1, maxItems: 1000, items: {type: string}}
     EraseRequest:
       type: object
-      description: Give one of stream, prefix and topic. A row is erased if any value certainly matches. The limit is a million values and 32 MiB.
+      description: Give one of stream, prefix and topic. Each path of where is a condition, and so are contains and the keys. Any of its values meets a condition. Positions add their rows to the matches. The limit is a million values and 32 MiB.
       additionalProperties: false
       properties:
         stream: {type: string}
-        prefix: {type: string, description: The empty prefix selects every stream. A limited token covers only its own.}
+        prefix: {type: string, description: The empty prefix selects every stream. If a limited token covers only a part of it then the request fails with unchecked-rows.}
         topic: {type: string}
         where:
           type: object
@@ -2176,15 +2176,20 @@ components:
           additionalProperties: {type: array, items: {type: string}}
         contains: {type: array, items: {type: string}, description: "Whole values to find in any case, in the payload, key, headers and transaction ID."}
         substring: {type: boolean, description: "Contains also matches a part of a longer address, number or word."}
-        all: {type: boolean, description: "A row must match each path of where, and contains and keys if they are given. Several paths need all or any."}
-        any: {type: boolean, description: One of the paths is enough.}
+        all: {type: boolean, description: A row must meet every condition. Several conditions need all or any.}
+        any: {type: boolean, description: One of the conditions is enough.}
+        maybe_lists:
+          type: array
+          maxItems: 200
+          items: {type: string}
+          description: Repeats the values that a person has typed with a comma or a semicolon, and may have meant as several. The request is refused if one matches no row, unless it has matched in an earlier erasure.
         keys: {type: array, items: {type: string}, description: Exact keys of Kafka records.}
         keys_base64: {type: array, items: {type: string}}
         positions: {type: array, items: {type: string}, description: "Positions or tokens in the stream, or PARTITION:OFFSET in the topic."}
         reference: {type: string, description: Stored in the receipt. A repeated request with the same reference continues its receipt.}
         keep_reviewed:
           type: boolean
-          description: Add it to a request that has failed with unchecked-rows, to record that those rows were reviewed and are kept. It needs the receipt's reference or ID as reference.
+          description: Add it to a request that has failed with unchecked-rows, to record that those rows were reviewed and are kept. It needs the receipt's reference or ID as reference. It is refused unless it repeats that search, and keeps only rows that it has listed.
         dry_run: {type: boolean}
         show_rows: {type: boolean, description: "With dry_run, returns the rows that would be deleted and the uncertain ones. It needs the scope read too."}
     FoundRow:

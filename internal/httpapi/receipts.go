@@ -18,7 +18,7 @@ func notCovered() []string {
 	return []string{
 		"Backups. They keep the rows after the receipt is complete, for up to the backup's --keep, plus the time between two snapshots, plus about a day.",
 		"Exported files, and other copies that readers have made.",
-		"Quarantines: the directories that a takeover has left on a writer's disk, until you salvage or delete them.",
+		"Quarantines: the directories that a takeover has left on a writer's disk, until you delete them with strandline quarantine rm. A salvage does not delete them.",
 		"The disks of stopped writers, until those writers run again.",
 	}
 }

@@ -23,14 +23,14 @@ const (
 // Combine says how the conditions of Criteria combine.
 type Combine uint8
 
-// The zero value is Any, but is refused if Criteria.Where has several paths.
+// The zero value is Any, but is refused if Criteria have several conditions.
 const (
 	Any Combine = iota + 1
 	All
 )
 
-// ErrCombine is the error for several paths without a Combine.
-var ErrCombine = errors.New("there are different paths; choose whether all or any of them must match")
+// ErrCombine is the error for several conditions without a Combine.
+var ErrCombine = errors.New("there are several conditions; choose whether all or any of them must match")
 
 // Criteria select rows. Each path of Where is a condition, and so are Contains and Keys. Any value
 // meets its condition. The values are often personal data, so they appear in no error, and Criteria
@@ -73,7 +73,7 @@ func (c Criteria) check() error {
 	if len(c.Where) > maxMatchPaths {
 		return fmt.Errorf("where has %d paths and the limit is %d; split the request", len(c.Where), maxMatchPaths)
 	}
-	if len(c.Where) > 1 && c.Combine == 0 {
+	if conditions := len(c.Where) + min(len(c.Contains), 1) + min(len(c.Keys), 1); conditions > 1 && c.Combine == 0 {
 		return ErrCombine
 	}
 	var size criteriaSize

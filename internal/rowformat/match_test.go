@@ -72,8 +72,11 @@ func TestMatchFields(t *testing.T) {
 
 func TestMatchCombinesConditions(t *testing.T) {
 	c := Criteria{Where: map[string][]string{"tenant": {"a"}, "user": {"42", "43"}}}
-	if _, err := NewMatcher(c); !errors.Is(err, ErrCombine) {
-		t.Errorf("two paths without a choice: %v", err)
+	path, texts, keys := map[string][]string{"tenant": {"a"}}, []string{"ann"}, [][]byte{{1}}
+	for i, two := range []Criteria{c, {Where: path, Contains: texts}, {Where: path, Keys: keys}, {Contains: texts, Keys: keys}} {
+		if _, err := NewMatcher(two); !errors.Is(err, ErrCombine) {
+			t.Errorf("case %d has two conditions without a choice: %v", i, err)
+		}
 	}
 	both, tenant, user := `{"tenant":"a","user":43,"to":"ann"}`, `{"tenant":"a","user":44}`, `{"tenant":"b","user":42}`
 	near, nearUser := `{"tenant":"A","user":42,"to":"ann"}`, `{"tenant":"b","user":[42]}`
@@ -156,7 +159,7 @@ func TestMatchQuotedValuesAndUnseenPaths(t *testing.T) {
 
 func TestMatchRecords(t *testing.T) {
 	const uuid = "00112233-4455-6677-8899-aabbccddeeff"
-	m := mustMatcher(t, Criteria{Contains: []string{"josé@x.org", "user: 7", "😀", "4711", uuid}, Keys: [][]byte{{0, 42}}})
+	m := mustMatcher(t, Criteria{Contains: []string{"josé@x.org", "user: 7", "😀", "4711", uuid}, Keys: [][]byte{{0, 42}}, Combine: Any})
 	header := func(key, value string) topic.Record {
 		return topic.Record{Headers: []topic.Header{{Key: key, Value: []byte(value)}}}
 	}
@@ -197,7 +200,7 @@ func TestMatchRecords(t *testing.T) {
 }
 
 func TestMatchDoesNotAllocate(t *testing.T) {
-	m := mustMatcher(t, Criteria{Where: map[string][]string{"c.id": {"42"}}, Contains: strings.Fields("v1 v2 v3 v4 v5 v6"), Keys: [][]byte{{1}}})
+	m := mustMatcher(t, Criteria{Where: map[string][]string{"c.id": {"42"}}, Contains: strings.Fields("v1 v2 v3 v4 v5 v6"), Keys: [][]byte{{1}}, Combine: Any})
 	row := (&topic.Record{Key: []byte("k"), Value: []byte(`{"c":{"id":43.5},"note":"É\n"}`)}).Row()
 	if n := testing.AllocsPerRun(10, func() { m.Test(&row, true) }); n != 0 {
 		t.Errorf("%v allocations per row", n)

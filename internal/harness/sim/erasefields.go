@@ -51,6 +51,7 @@ func (q *erasureRequest) criteria() (c rowformat.Criteria) {
 	if len(values) > 0 {
 		c.Where = map[string][]string{"row": values}
 	}
+	c.Combine = rowformat.Any
 	return c
 }
 

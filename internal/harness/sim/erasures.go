@@ -146,7 +146,8 @@ func (c *httpClient) erase() {
 			Contains  []string            `json:"contains,omitempty"`
 			Substring bool                `json:"substring,omitempty"`
 			Where     map[string][]string `json:"where,omitempty"`
-		}{prefix, q.criteria().Contains, q.criteria().Substring, q.criteria().Where})
+			Any       bool                `json:"any"`
+		}{prefix, q.criteria().Contains, q.criteria().Substring, q.criteria().Where, true})
 		r := c.send(http.MethodPost, "erasures", string(body), http.Header{"Content-Type": {"application/json"}})
 		refusals := []string{"unpublished-rows", "unchecked-rows"}
 		// The rows were deleted, or lost before their upload.

@@ -1,8 +1,10 @@
 package topics
 
 import (
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/strandline/strandline/internal/broker"
@@ -80,6 +82,44 @@ func TestEraseReviewsOnlyRowsThatWereListed(t *testing.T) {
 		}
 		x.wantErasedWords("s", "ann")
 	})
+}
+
+func TestEraseReviewsOnlyTheSameSearchAndRows(t *testing.T) {
+	// The positions of 6,000 scattered rows do not fit a receipt.
+	for _, uncertain := range []int{2, 6000} {
+		inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+			w := x.start()
+			w.appendWords("s", strings.Repeat("? x ", uncertain))
+			q := containing("ann", broker.Erase{Stream: "s", Reference: "T-1", Digest: 1})
+			review, other := q, containing("bob", broker.Erase{Stream: "s", Reference: "T-1", Digest: 2, KeepReviewed: true})
+			review.KeepReviewed = true
+			refuses := func(what string, q broker.Erase) {
+				t.Helper()
+				if _, err := w.caller.Erase(t.Context(), q); !errors.Is(err, broker.ErrInvalid) {
+					t.Errorf("%d rows, a review of %s: %v", uncertain, what, err)
+				}
+			}
+			remove := func(position string) { w.mustErase(t, broker.Erase{Stream: "s", Positions: []string{position}}) }
+
+			w.eraseUnchecked(t, q)
+			refuses("another value", other)
+			remove("1")
+			w.appendWords("s", "? x")
+			refuses("as many rows, of which one is new", review)
+
+			w.eraseUnchecked(t, q)
+			for range 2 {
+				if got := w.mustErase(t, review); len(got.Receipt.Gaps()) > 0 {
+					t.Errorf("%d rows: the review has left %v", uncertain, got.Receipt.Gaps())
+				}
+			}
+			refuses("another value, after a finished review", other)
+			remove("3")
+			w.mustErase(t, review)
+			w.appendWords("s", "?")
+			refuses("a new row, after a finished review", review)
+		})
+	}
 }
 
 func TestDryRunShowsMatchedSupersededAndUncertainRows(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/segment"
 )
 
 // coverageKeys have the Coverage of the receipts that have or had gaps. It is a record of its own,
@@ -42,6 +43,8 @@ type Search struct {
 	Uncertain, Unreadable, Unseen uint64
 	// Kept has the positions of some or all uncertain rows, and Erased those of the matches.
 	Kept, Erased []Entry
+	// DamagedTo has the last unreadable seq of each chain that has one.
+	DamagedTo map[segment.Chain]segment.Seq
 	// Reviewed means that the caller has reviewed the uncertain and unreadable rows, and keeps them.
 	Reviewed bool
 }
@@ -92,6 +95,8 @@ type Coverage struct {
 	LimitedTo []string `json:"limited_to,omitempty"`
 
 	Review Review `json:"review,omitzero"`
+	// Listed is stored while rows await a review, and after one, which can be repeated.
+	Listed Listing `json:"listed,omitzero"`
 	// ResolvedBy is the receipt of the later request that closed the last gap, if that has its own.
 	ResolvedBy string `json:"resolved_by,omitempty"`
 
@@ -120,7 +125,7 @@ func (r *Receipt) Gaps() (gaps []Reason) {
 	}
 	add(c.Uncertain, GapUncertain, "may match; use this reference to erase the rest, or to record a review")
 	add(c.Unreadable, GapUnreadable, "could not be read; repair the damage and repeat the request, or record a review")
-	add(c.Unseen, GapUnseen, "or more could not be searched in a quarantine or on a failed writer's disk; salvage or delete them, and repeat the request")
+	add(c.Unseen, GapUnseen, "or more could not be searched in a quarantine or on a failed writer's disk; salvage or delete them, and repeat the request. A salvaged quarantine keeps its bytes until you run strandline quarantine rm")
 	add(c.Unclassified, GapUnchecked, "could not be read or parsed; repeat the request, and record a review")
 	if c.Limited {
 		gaps = append(gaps, Reason{GapLimited, "the token covers only a part of the selection; repeat the request with a token that covers all of it"})
@@ -159,6 +164,9 @@ func (t *Task) setCoverage(c Coverage, kept []Entry) ([]catalog.StateChange, err
 	}
 	if c.Uncertain == 0 {
 		kept = nil
+	}
+	if c.Uncertain+c.Unreadable+c.Review.Rows == 0 {
+		c.Listed = Listing{}
 	}
 	hadRecords := t.Coverage.recorded()
 	t.Coverage, t.Unchecked = c, c.classified()+c.Unclassified

@@ -78,7 +78,7 @@ func (q *request) repeats(t *Task) bool {
 func (q *request) coverageOf(t *Task) Coverage {
 	c := q.search.coverage(q.RequestedBy, q.now)
 	c.Reference, c.Fingerprint, c.Searched = t.Reference, q.search.fingerprint(t.ID), q.now
-	c.Unclassified = t.Coverage.Unclassified
+	c.Unclassified, c.Listed = t.Coverage.Unclassified, q.search.listing(t.ID)
 	if !c.Limited {
 		c.LimitedTo = t.Coverage.LimitedTo
 	}
@@ -97,7 +97,7 @@ func (q *request) narrow(ctx context.Context, state catalog.StateStore, t *Task,
 	}
 	was := &t.Coverage
 	sameRows := c.Uncertain == was.Uncertain && c.Unreadable == was.Unreadable && c.Unseen == was.Unseen && c.Unclassified == was.Unclassified
-	if sameRows && c.Limited == was.Limited && c.Review.Rows == was.Review.Rows {
+	if sameRows && c.Limited == was.Limited && c.Review.Rows == was.Review.Rows && c.Listed.equal(&was.Listed) {
 		return q.replaceKept(ctx, state, t, kept)
 	}
 	if !c.open() && own != t.ID {

@@ -137,6 +137,7 @@ type Found struct {
 	selection *eraseSelection
 	entries   []erasure.Entry
 	uncertain []erasure.Entry
+	damagedTo map[segment.Chain]segment.Seq
 	finished  finishedSearch // set by CommitErasure
 }
 
@@ -167,9 +168,12 @@ func (m *Manager) Find(ctx context.Context, q Search) (*Found, error) {
 }
 
 func (s *rowSearch) found() *Found {
-	f := &Found{Selected: len(s.streams), selection: s.eraseSelection}
+	f := &Found{Selected: len(s.streams), selection: s.eraseSelection, damagedTo: map[segment.Chain]segment.Seq{}}
 	for _, l := range s.lanes {
 		f.addReads(&l.findings)
+		for c, seq := range l.damagedTo {
+			f.damagedTo[c] = max(f.damagedTo[c], seq)
+		}
 	}
 	f.Values = s.values
 	for _, st := range s.streams {

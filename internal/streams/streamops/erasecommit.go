@@ -65,11 +65,8 @@ func (m *Manager) tryCommit(ctx context.Context, f *Found, work erasure.Work, c 
 	r := c.Request
 	r.Rows = min(f.Rows, pages.Rows) // a concurrent request may have erased some
 	r.Superseded, r.Streams = pages.Rows-r.Rows, f.Streams
-	search := c.Search
-	search.Erased, search.Kept = f.entries, f.uncertain
-	search.Uncertain, search.Unreadable, search.Unseen = f.Uncertain, f.Unreadable(), f.Unseen
 	work.Serial = pages.Serial
-	receipt, changes, err := erasure.PrepareReceipt(ctx, m.cat, r, work, search)
+	receipt, changes, err := erasure.PrepareReceipt(ctx, m.cat, r, work, f.AddTo(c.Search))
 	if err != nil {
 		return err
 	}
@@ -99,6 +96,13 @@ func (m *Manager) tryCommit(ctx context.Context, f *Found, work erasure.Work, c 
 	}
 	c.Committed(ctx)
 	return nil
+}
+
+// AddTo completes the description of a request with what its search has found.
+func (f *Found) AddTo(s erasure.Search) erasure.Search {
+	s.Erased, s.Kept, s.DamagedTo = f.entries, f.uncertain, f.damagedTo
+	s.Uncertain, s.Unreadable, s.Unseen = f.Uncertain, f.Unreadable(), f.Unseen
+	return s
 }
 
 func checkCommitSize(changes []catalog.StateChange) error {

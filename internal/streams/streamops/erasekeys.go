@@ -79,7 +79,7 @@ func (l *searchLane) findNewest(ctx context.Context, st *searchedStream, outcome
 }
 
 func (l *searchLane) findOlder(ctx context.Context, st *searchedStream) error {
-	read := liveRead{stream: st.Name, damaged: l.findings.AddUnchecked}
+	read := liveRead{stream: st.Name, damaged: l.addDamage}
 	if l.match != nil {
 		read.damaged = func(Unchecked) {} // the first pass has reported it
 	}
@@ -180,7 +180,7 @@ func (l *searchLane) searchSlots(ctx context.Context, c segment.Chain, to segmen
 	if !isDamage(err) {
 		return err
 	}
-	l.findings.AddUnchecked(Unchecked{
+	l.addDamageIn(c, Unchecked{
 		First: segment.Pos{Epoch: c.Epoch, Seq: first}, Last: segment.Pos{Epoch: c.Epoch, Seq: to}, Rows: 1,
 		Reason: fmt.Sprintf("a segment of shard %d that may have cleaned values is damaged; run strandline fsck", c.Shard),
 	})

@@ -43,8 +43,16 @@ type rowSearch struct {
 // searchLane is the state of one goroutine.
 type searchLane struct {
 	*rowSearch
-	match    Match // nil with only positions
-	findings Findings
+	match     Match // nil with only positions
+	findings  Findings
+	damagedTo map[segment.Chain]segment.Seq // see erasure.Search
+}
+
+func (l *searchLane) addDamage(u Unchecked) { l.addDamageIn(l.chainOf(u.Stream, u.Last.Epoch), u) }
+
+func (l *searchLane) addDamageIn(c segment.Chain, u Unchecked) {
+	l.findings.AddUnchecked(u)
+	l.damagedTo[c] = max(l.damagedTo[c], u.Last.Seq)
 }
 
 // newRowSearch uses a reader of its own, so that the search neither exceeds its memory nor fills a server's caches.
@@ -59,7 +67,7 @@ func (m *Manager) newRowSearch(sel *eraseSelection, hidden *erasure.Cache) (*row
 	}
 	s := &rowSearch{eraseSelection: sel, cat: m.cat, state: m.state, reader: reader, values: make([]ValueCount, sel.query.Values)}
 	for range lanes {
-		l := &searchLane{rowSearch: s}
+		l := &searchLane{rowSearch: s, damagedTo: map[segment.Chain]segment.Seq{}}
 		if sel.query.NewMatch != nil {
 			l.match = sel.query.NewMatch()
 		}
@@ -146,7 +154,7 @@ func (l *searchLane) searchGiven(ctx context.Context, st *searchedStream) error 
 }
 
 func (l *searchLane) searchStream(ctx context.Context, st *searchedStream, to segment.Pos) error {
-	read := liveRead{stream: st.Name, from: st.next, to: to, damaged: l.findings.AddUnchecked}
+	read := liveRead{stream: st.Name, from: st.next, to: to, damaged: l.addDamage}
 	return l.readLive(ctx, read, func(row *coldload.Row) bool {
 		l.test(st, row.Pos(), &row.Row)
 		return l.match != nil || !st.given.done()
