@@ -193,3 +193,36 @@ func (a *app) warnLongerRetention(description string) {
 		a.warnf("%s", description)
 	}
 }
+
+// warnLongerPolicy names the old and the new retention of the shards, if the new one can keep more.
+func (a *configureCommands) warnLongerPolicy(ctx context.Context, t *tier, policy catalog.Retention) error {
+	epochs, err := t.Catalog.Topologies(ctx)
+	if err != nil {
+		return err
+	}
+	if len(epochs) == 0 {
+		return nil
+	}
+	switch old := node.Newest(epochs).Retention; {
+	case old.Keeps():
+	case policy.Keeps():
+		a.warnLongerRetention(fmt.Sprintf("this lengthens the retention of the shards from %q to forever", old))
+	case relaxesALimit(old, policy):
+		a.warnLongerRetention(fmt.Sprintf("this lengthens the retention of the shards, or removes a limit, from %q to %q", old, policy))
+	}
+	return nil
+}
+
+func relaxesALimit(old, policy catalog.Retention) bool {
+	limits := func(r catalog.Retention) []uint64 {
+		return []uint64{r.Rows, uint64(r.Bytes), uint64(r.Age), r.Segments, uint64(r.SegmentBytes), r.MinSegments}
+	}
+	before := limits(old)
+	for i, limit := range limits(policy) {
+		removed := limit == 0 && before[i] > 0
+		if removed || limit > before[i] {
+			return true
+		}
+	}
+	return false
+}

@@ -43,3 +43,17 @@ func TestCommandsReportLongerRetention(t *testing.T) {
 	script("retention set top --idle 30d").want(t, exitUsage, "retention set topics/ --age 30d")
 	script("topics alter t --set cleanup.policy=compact --json").want(t, exitOK, "lengthens", "30d")
 }
+
+func TestCommandsWithoutAServerReportLongerRetention(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	startUp(t, dir, "--shards", "1")
+	script := func(line string) result { return cli(t, "", with(strings.Fields(line), "--dir", dir)...) }
+	script("retention set wf/ --age 7d").wantNot(t, "lengthens")
+	script("retention set wf/ --age 30d").want(t, exitOK, "lengthens", "7d", "30d")
+	script("retention rm wf/").want(t, exitOK, "lengthens", "forever")
+	script("topology set --retention interest --retain-age 240h --yes").wantNot(t, "lengthens")
+	script("topology set --retain-age 24h --yes").wantNot(t, "lengthens")
+	script("topology set --retain-age 240h --yes").want(t, exitOK, "lengthens")
+	script("topology set --retention keep").want(t, exitOK, "lengthens", "forever")
+}

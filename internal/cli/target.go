@@ -65,7 +65,7 @@ func (a *app) routeIn(ctx context.Context, t *tier, caller *callerFlags, epoch s
 	}
 	return &route{tier: t, tops: tops, Router: &direct.Router{
 		Session: b.As(broker.Caller{}), Caller: func() (client.Config, error) { return a.clientConfig(caller) },
-		Explain: asked, TokenHint: "set --token-from or " + tokenVariable, Patience: patience, FixedSnapshot: t.index != nil,
+		Warnings: a.clientWarnings(), Explain: asked, TokenHint: "set --token-from or " + tokenVariable, Patience: patience, FixedSnapshot: t.index != nil,
 	}}, nil
 }
 

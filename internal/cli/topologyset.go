@@ -54,6 +54,9 @@ func (a *configureCommands) setTopology(ctx context.Context, f *topologyFlags) (
 	if err := a.confirmReshard(ctx, t, plan, f); err != nil {
 		return err
 	}
+	if err := a.warnLongerPolicy(ctx, t, plan.Retention); err != nil {
+		return err
+	}
 	if err := a.confirmPolicy(ctx, t, f, plan.Retention); err != nil {
 		return err
 	}

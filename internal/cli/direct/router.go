@@ -28,6 +28,7 @@ const (
 type Router struct {
 	Session   *broker.Session               // of a broker with RoleCommand
 	Caller    func() (client.Config, error) // loads the credentials for calls to writers
+	Warnings  client.Config                 // has the callbacks for the client from Local
 	Explain   func(error) error             // adds the next step to a failed call
 	TokenHint string                        // how the user supplies a token
 	Patience  time.Duration                 // of the clients from Local and Reader
@@ -49,9 +50,10 @@ func (r *Router) local() http.RoundTripper {
 
 // Local returns a client that uses only the catalog and bucket.
 func (r *Router) Local() (*client.Client, error) {
-	return client.New(client.Config{
-		URL: localURL, HTTP: &http.Client{Transport: r.local()}, Patience: r.Patience, PartitionTxn: httpapi.ExplicitTxn,
-	})
+	cfg := r.Warnings
+	cfg.URL, cfg.HTTP = localURL, &http.Client{Transport: r.local()}
+	cfg.Patience, cfg.PartitionTxn = r.Patience, httpapi.ExplicitTxn
+	return client.New(cfg)
 }
 
 // Admin runs f at an owner. If that is unreachable or refuses the token, served is false and err is the cause.
