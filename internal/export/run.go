@@ -68,7 +68,7 @@ func Run(ctx context.Context, from Source, to Destination, o Options) (Report, e
 	}
 	b, err := bind(ctx, from, to, o)
 	if errors.Is(err, errNoStream) {
-		o.Warn(fmt.Sprintf("--prefix %q matches no stream, so no export was started; the destination still accepts another --prefix", o.Prefix))
+		o.Warn(fmt.Sprintf("--prefix %q matches no stream with uploaded rows, so no export was started; the destination still accepts another --prefix", o.Prefix))
 		return newReport(time.Time{}), nil
 	}
 	if err != nil {

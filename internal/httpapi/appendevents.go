@@ -71,6 +71,7 @@ const eventStreamBytes = 1 << 10
 // groupEvents returns one append per stream, in the order of their first events.
 func groupEvents(d *rowformat.Decoder, body []byte, held *room) (parsedAppends, error) {
 	var appends []broker.Append
+	var streamBytes int64
 	index := map[string]int{}
 	_, err := rowsOf(d, body, held, func(row *segment.Row) error {
 		i, known := index[string(d.Key)]
@@ -78,6 +79,10 @@ func groupEvents(d *rowformat.Decoder, body []byte, held *room) (parsedAppends, 
 			name := string(d.Key)
 			if err := segment.CheckStream(name); err != nil {
 				return fmt.Errorf("field %q: %w", d.KeyField, err)
+			}
+			streamBytes += streamMemory(len(appends))
+			if err := held.checkNeed(streamBytes); err != nil {
+				return err
 			}
 			if err := held.grow(held.held + streamMemory(len(appends))); err != nil {
 				return err

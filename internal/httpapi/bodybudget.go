@@ -78,7 +78,6 @@ type budgetedBody struct {
 	io.ReadCloser
 	rule      bodyRule
 	room      room
-	most      int64 // see Bodies.most
 	announced int64 // the Content-Length, or -1
 	read      int64
 	need      int64 // the memory for what was read and built
@@ -100,7 +99,7 @@ func (s *server) withinBudget(r route, next http.Handler) http.Handler {
 		original := req.Body
 		body := &budgetedBody{
 			ReadCloser: cmp.Or[io.ReadCloser](original, http.NoBody), rule: rule, room: *s.Bodies.newRoom(accountOf(w), ack),
-			most: s.Bodies.most, announced: req.ContentLength,
+			announced: req.ContentLength,
 		}
 		req.Body = body
 		defer func() {
@@ -127,7 +126,7 @@ func (b *budgetedBody) Read(p []byte) (int, error) {
 	}
 	if !b.rule.appends {
 		// A body that can never fit must not be told to retry because others fill the budget.
-		if err := b.checkNeed(byteCost * b.announced); err != nil {
+		if err := b.room.checkNeed(byteCost * b.announced); err != nil {
 			return 0, err
 		}
 	}
@@ -147,16 +146,17 @@ func (b *budgetedBody) charge(n int64) error {
 	if b.need <= freeBytes {
 		return nil
 	}
-	if err := b.checkNeed(b.need); err != nil {
+	if err := b.room.checkNeed(b.need); err != nil {
 		return err
 	}
 	return b.room.grow(b.need)
 }
 
-func (b *budgetedBody) checkNeed(need int64) error {
-	if b.most == 0 || need <= b.most {
+// checkNeed fails if one request may not have so much memory, even by itself.
+func (r *room) checkNeed(need int64) error {
+	if r.most == 0 || need <= r.most {
 		return nil
 	}
 	return fmt.Errorf("%w: it needs %s or more, and --memory-limit leaves %s for one request; split it into smaller requests, or raise that limit",
-		errOverMemoryLimit, printable.Bytes(need), printable.Bytes(b.most))
+		errOverMemoryLimit, printable.Bytes(need), printable.Bytes(r.most))
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -145,6 +146,20 @@ func TestErasureChargesItsMatcher(t *testing.T) {
 	s.Bodies.most = documentCost([]byte(body)) + 1<<20
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/erasures", strings.NewReader(body)))
+	if w.Code != http.StatusRequestEntityTooLarge {
+		t.Errorf("%d %.300s", w.Code, w.Body)
+	}
+}
+
+func TestEventsOfTooManyStreamsAreRefused(t *testing.T) {
+	t.Parallel()
+	s, h := budgetedPeer(t)
+	var body strings.Builder
+	for i := range s.Bodies.most/broker.AppendOverhead + 1 {
+		fmt.Fprintf(&body, `{"k":"e%d"}`+"\n", i)
+	}
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v1/rows?key_field=k", strings.NewReader(body.String())))
 	if w.Code != http.StatusRequestEntityTooLarge {
 		t.Errorf("%d %.300s", w.Code, w.Body)
 	}

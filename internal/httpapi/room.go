@@ -13,8 +13,8 @@ import (
 type Bodies struct {
 	free             *memlimit.Pool
 	shared, mirrored *sharedLimit
-	// most is the memory of one request that does not append, or 0 without a memory limit. The pool
-	// cannot enforce that, because it lets one request at a time exceed its size.
+	// most is the memory of one request, apart from an append's rows, or 0 without a memory limit.
+	// The pool cannot enforce that, because it lets one request at a time exceed its size.
 	most int64
 }
 
@@ -39,11 +39,12 @@ type room struct {
 	of     *memlimit.Pool
 	by     *access.Account
 	held   int64
+	most   int64        // see Bodies.most
 	shared *sharedLimit // nil unless the request waits for the bucket
 }
 
 func (b *Bodies) newRoom(by *access.Account, ack localtier.Ack) *room {
-	return &room{of: b.free, by: by, shared: b.limitOf(ack)}
+	return &room{of: b.free, by: by, most: b.most, shared: b.limitOf(ack)}
 }
 
 func (r *room) set(n int64) {
