@@ -66,13 +66,13 @@ func (s *Search) coverage(by string, now time.Time) Coverage {
 }
 
 // fingerprint is short and differs between receipts, so that it can recognise a repeated search
-// but reveals little about the values.
+// but reveals little about the values. With more bits, trying every phone number would find the value.
 func (s *Search) fingerprint(receiptID string) uint32 {
 	if len(s.Digest) == 0 {
 		return 0
 	}
 	sum := sha256.Sum256(slices.Concat([]byte(receiptID), s.Digest))
-	return max(binary.BigEndian.Uint32(sum[:]), 1)
+	return max(uint32(binary.BigEndian.Uint16(sum[:])), 1)
 }
 
 // Review records that someone has reviewed rows that may match, and has kept them.
