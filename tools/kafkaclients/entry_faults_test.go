@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 // fleet is automatic writers with a minimum acknowledgement, behind one balancer.
@@ -19,6 +21,7 @@ type fleet struct {
 
 // TestEntryFaults keeps the same clients running through every event that closes relayed connections.
 func TestEntryFaults(t *testing.T) {
+	effort.KafkaEcosystem(t)
 	t.Parallel()
 	requireJava(t)
 	f := startFleet(t)
