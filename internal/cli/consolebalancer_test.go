@@ -199,7 +199,7 @@ func TestConsoleBrowsesBehindBalancer(t *testing.T) {
 	cli(t, "", "rm", name, "--server", a.url).want(t, exitOK)
 	tab.See("83 rows of this page have been deleted")
 
-	cli(t, "caf\xe9 is closed\n\x00\x01\xff\n", "append", "latin1", "--server", a.url).want(t, exitOK)
+	cli(t, "caf\xe9 is closed\n\x00\x01\xff\n", "append", "latin1", "--format", "lines", "--server", a.url).want(t, exitOK)
 	tab.Open(front.url + "/#stream?name=latin1")
 	tab.See("caf\ufffd is closed", "00 01 ff")
 	if files, err := os.ReadDir(downloads); err != nil || len(files) != 1 {
