@@ -9,6 +9,8 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 func TestMain(m *testing.M) { os.Exit(Main(m)) }
@@ -51,6 +53,7 @@ func TestRestart(t *testing.T) {
 
 // TestBuildOnce: a second call finds the binary, and unknown names are refused.
 func TestBuildOnce(t *testing.T) {
+	effort.OtherStores(t)
 	ctx := context.Background()
 	first := Tool(t, "versitygw")
 	before, err := os.Stat(first)
@@ -72,6 +75,7 @@ func TestBuildOnce(t *testing.T) {
 
 // TestStartFails: a server that cannot run is an error with its log, not a wait.
 func TestStartFails(t *testing.T) {
+	effort.OtherStores(t)
 	Tool(t, "versitygw")
 	dir := t.TempDir()
 	if err := os.WriteFile(dir+"/data", []byte("a file where the data folder should be"), 0o600); err != nil {
