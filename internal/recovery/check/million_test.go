@@ -187,7 +187,10 @@ func (m *million) Capabilities() objstore.Capabilities {
 
 func (m *million) ListUploads(context.Context, string) ([]objstore.Upload, error) { return nil, nil }
 
-func (m *million) List(_ context.Context, _, _, token string, limit int) (objstore.Page, error) {
+func (m *million) List(_ context.Context, prefix, _, token string, limit int) (objstore.Page, error) {
+	if prefix == segment.JournalPrefix {
+		return objstore.Page{}, nil
+	}
 	from, _ := strconv.Atoi(token)
 	var p objstore.Page
 	for i := from; i < min(from+limit, m.objects()+m.leaked); i++ {
