@@ -305,12 +305,13 @@ func manyObjects(t testing.TB, objects int, most int64) (peak int64) {
 func (m *million) bill(t testing.TB, c objstore.Counters) {
 	t.Helper()
 	n := int64(m.objects() + m.leaked)
-	if lists := (n + 999) / 1000; c.Requests[objstore.OpList] > lists {
+	const journalCheck = 1 // it lists the journal and reads the witness, whatever the number of objects
+	if lists := (n+999)/1000 + journalCheck; c.Requests[objstore.OpList] > lists {
 		t.Errorf("%d LISTs, %d are enough", c.Requests[objstore.OpList], lists)
 	}
 	// One for the witness, one for the chain's head, one for each object: its footer, or does it still stand?
-	if c.Requests[objstore.OpGet] > n+2 {
-		t.Errorf("%d GETs, %d are enough", c.Requests[objstore.OpGet], n+2)
+	if gets := n + 2 + journalCheck; c.Requests[objstore.OpGet] > gets {
+		t.Errorf("%d GETs, %d are enough", c.Requests[objstore.OpGet], gets)
 	}
 	if c.Total() != c.Requests[objstore.OpList]+c.Requests[objstore.OpGet]+c.Requests[objstore.OpListUploads] {
 		t.Errorf("other requests: %v", c.Requests)
