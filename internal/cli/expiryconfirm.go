@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/cli/direct"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
@@ -203,24 +204,37 @@ func (a *configureCommands) warnLongerPolicy(ctx context.Context, t *tier, polic
 	if len(epochs) == 0 {
 		return nil
 	}
-	switch old := node.Newest(epochs).Retention; {
-	case old.Keeps():
-	case policy.Keeps():
-		a.warnLongerRetention(fmt.Sprintf("this lengthens the retention of the shards from %q to forever", old))
-	case relaxesALimit(old, policy):
-		a.warnLongerRetention(fmt.Sprintf("this lengthens the retention of the shards, or removes a limit, from %q to %q", old, policy))
+	old := node.Newest(epochs).Retention
+	if !keepsMore(old, policy) {
+		return nil
 	}
+	after := "keeps every row forever"
+	if !policy.Keeps() {
+		after = health.RetentionOf(policy).String()
+	}
+	a.warnLongerRetention(fmt.Sprintf("this lengthens the retention of the shards. The old policy %s. The new one %s", health.RetentionOf(old), after))
 	return nil
 }
 
-func relaxesALimit(old, policy catalog.Retention) bool {
-	limits := func(r catalog.Retention) []uint64 {
-		return []uint64{r.Rows, uint64(r.Bytes), uint64(r.Age), r.Segments, uint64(r.SegmentBytes), r.MinSegments}
+// keepsMore relies on any one limit being enough to delete a row, and on a policy without limits deleting every consumed row.
+func keepsMore(old, policy catalog.Retention) bool {
+	if old.Keeps() || policy.Keeps() {
+		return !old.Keeps()
 	}
-	before := limits(old)
-	for i, limit := range limits(policy) {
-		removed := limit == 0 && before[i] > 0
-		if removed || limit > before[i] {
+	was, is := health.RetentionOf(old), health.RetentionOf(policy)
+	if is.SegmentBytes > was.SegmentBytes || is.MinSegments > was.MinSegments {
+		return true
+	}
+	limits := func(r catalog.Retention) [4]uint64 {
+		return [...]uint64{r.Rows, uint64(r.Bytes), uint64(r.Age), r.Segments}
+	}
+	before, after, none := limits(old), limits(policy), [4]uint64{}
+	if before == none || after == none {
+		return after != none
+	}
+	for i, limit := range before {
+		removedOrRaised := after[i] == 0 || after[i] > limit
+		if limit > 0 && removedOrRaised {
 			return true
 		}
 	}

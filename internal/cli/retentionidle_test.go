@@ -55,5 +55,7 @@ func TestCommandsWithoutAServerReportLongerRetention(t *testing.T) {
 	script("topology set --retention interest --retain-age 240h --yes").wantNot(t, "lengthens")
 	script("topology set --retain-age 24h --yes").wantNot(t, "lengthens")
 	script("topology set --retain-age 240h --yes").want(t, exitOK, "lengthens")
-	script("topology set --retention keep").want(t, exitOK, "lengthens", "forever")
+	script("topology set --retain-rows 1000 --yes").wantNot(t, "lengthens")
+	script("topology set --retain-age 0 --yes").want(t, exitOK, "lengthens")
+	script("topology set --retention keep").want(t, exitOK, "The old policy deletes rows beyond", "every row forever")
 }
