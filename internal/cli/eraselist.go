@@ -187,7 +187,8 @@ func unquoteCell(cell string) (text string, _ error) {
 	if !closed {
 		return "", errors.New("starts a quotation that it does not end; write each value on one line, and put one that starts with an apostrophe in double quotes")
 	}
-	if !strings.Contains(inner, `\`) || json.Unmarshal([]byte(cell), &text) != nil {
+	hasJSONEscapes := strings.Contains(inner, `\`) && json.Unmarshal([]byte(cell), &text) == nil
+	if !hasJSONEscapes {
 		return strings.ReplaceAll(inner, quote+quote, quote), nil
 	}
 	if strings.ContainsFunc(text, unicode.IsControl) {

@@ -103,8 +103,12 @@ func TestErasureThatFailsLateBreaksOff(t *testing.T) {
 			s.finishErasure(response, r, &sdk.Erased{Receipt: "r", Unchecked: 1}, cmp.Or(response.write([]byte{' '}), cause))
 		}))
 		request := sitetest.Must(http.NewRequestWithContext(t.Context(), http.MethodPost, server.URL, nil))(t)
-		plain := sitetest.Must(server.Client().Do(request))(t)
-		if body, err := io.ReadAll(plain.Body); errors.Join(err, plain.Body.Close()) == nil {
+		plain, err := server.Client().Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, err := io.ReadAll(plain.Body)
+		if closeErr := plain.Body.Close(); errors.Join(err, closeErr) == nil {
 			t.Errorf("%v: the response ends like a success: %s", cause, body)
 		}
 		got, err := sitetest.Must(sdk.New(sdk.Config{URL: server.URL}))(t).Erase(t.Context(), sdk.EraseRequest{Stream: "s", Contains: []string{"x"}})
