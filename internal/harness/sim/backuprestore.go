@@ -131,7 +131,10 @@ func (r *restoredSite) restore(ctx context.Context, vault *backup.Destination) (
 		WithCatalog: func(_ context.Context, use func(catalog.Catalog) error) error { return use(r.catalog) },
 		Rebuild:     func(ctx context.Context) (*rebuild.Report, error) { return rebuild.Run(ctx, options) },
 	}
-	r.result, err = vault.Restore(ctx, target, backup.RestoreRequest{Work: backup.Work{Concurrency: 1}, Choice: backup.Choice{ID: r.id}})
+	r.result, err = vault.Restore(ctx, target, backup.RestoreRequest{
+		Work: backup.Work{Concurrency: 1}, Choice: backup.Choice{ID: r.id},
+		IncludeUnsearched: true, // the ledger expects every row of the snapshot that no erasure has found
+	})
 	return err
 }
 
