@@ -37,7 +37,8 @@ func (r *Runner) verifySnapshot(ctx context.Context, m *Manifest) error {
 		m.expected = r.newest.expected
 	} else {
 		report, err := r.rebuildCopies(ctx, m)
-		if errors.Is(err, objstore.ErrUnavailable) || ctx.Err() != nil {
+		transient := errors.Is(err, objstore.ErrUnavailable) || errors.Is(err, objstore.ErrShort)
+		if transient || ctx.Err() != nil {
 			return errors.Join(err, context.Cause(ctx))
 		}
 		if err != nil {
