@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
 )
 
 // FieldFilter selects rows by their fields, as EraseRequest.Where does.
@@ -64,31 +65,29 @@ func (o *ReadOptions) explainFilter(err error) error {
 	return err
 }
 
-// reportOmissions reports what a response's filter has omitted although it may be wanted.
-func (c *Client) reportOmissions(q *call, in *lines) {
-	c.reportNoSeverity(q, in)
-	if !in.uncertain || in.reportedUncertain {
-		return
-	}
-	in.reportedUncertain = true
-	if !c.warnedUncertain.Swap(true) {
-		c.log.Warn("the where filter omitted rows that may match", "op", q.op)
-	}
-	if c.cfg.OnUncertain != nil {
-		c.cfg.OnUncertain(q.op)
-	}
+// omission is one kind of rows that a response's filter has omitted, although they may be wanted.
+type omission struct{ occurred, reported bool }
+
+// isNew is true once per response, after the first such row.
+func (o *omission) isNew() bool {
+	isNew := o.occurred && !o.reported
+	o.reported = o.occurred
+	return isNew
 }
 
-// reportNoSeverity reports once per response that its filter has omitted rows without a severity.
-func (c *Client) reportNoSeverity(q *call, in *lines) {
-	if !in.noSeverity || in.reportedNoSeverity {
-		return
+func (c *Client) reportOmissions(q *call, in *lines) {
+	report := func(warned *atomic.Bool, warning string, callback func(op string)) {
+		if !warned.Swap(true) {
+			c.log.Warn(warning, "op", q.op)
+		}
+		if callback != nil {
+			callback(q.op)
+		}
 	}
-	in.reportedNoSeverity = true
-	if !c.warnedNoSeverity.Swap(true) {
-		c.log.Warn("the severity filter omitted rows that have no severity or are not OTLP log records", "op", q.op)
+	if in.noSeverity.isNew() {
+		report(&c.warnedNoSeverity, "the severity filter omitted rows that have no severity or are not OTLP log records", c.cfg.OnNoSeverity)
 	}
-	if c.cfg.OnNoSeverity != nil {
-		c.cfg.OnNoSeverity(q.op)
+	if in.uncertain.isNew() {
+		report(&c.warnedUncertain, "the where filter omitted rows that may match", c.cfg.OnUncertain)
 	}
 }

@@ -61,8 +61,7 @@ type lines struct {
 	silent time.Duration
 	open   bool // the end marker reported an open Kafka transaction
 
-	noSeverity, reportedNoSeverity bool // see Client.reportNoSeverity
-	uncertain, reportedUncertain   bool // see Client.reportOmissions
+	noSeverity, uncertain omission
 
 	batchEnd batchEnd // the last such line
 
@@ -73,8 +72,8 @@ type lines struct {
 // newLines reads an answer. silence 0: it may take its time.
 func newLines(a *answer, silence time.Duration) *lines {
 	l := &lines{in: bufio.NewReaderSize(a.lines, readRoom), a: a, silent: silence}
-	l.noSeverity = a.header.Get("Strandline-No-Severity") == "true"
-	l.uncertain = a.header.Get("Strandline-Uncertain") == "true"
+	l.noSeverity.occurred = a.header.Get("Strandline-No-Severity") == "true"
+	l.uncertain.occurred = a.header.Get("Strandline-Uncertain") == "true"
 	e, err1 := strconv.ParseUint(a.header.Get(epochHeader), 10, 32)
 	t, err2 := strconv.ParseUint(a.header.Get(termHeader), 10, 64)
 	if err1 == nil && err2 == nil {
@@ -160,8 +159,8 @@ func (l *lines) decode(text []byte) (Row, error) {
 	if err := json.Unmarshal(text, &w); err != nil {
 		return Row{}, fmt.Errorf("%w: %s: invalid JSON line: %.100q", ErrAnswer, l.a.server, text)
 	}
-	l.noSeverity = l.noSeverity || w.NoSeverity
-	l.uncertain = l.uncertain || w.Uncertain
+	l.noSeverity.occurred = l.noSeverity.occurred || w.NoSeverity
+	l.uncertain.occurred = l.uncertain.occurred || w.Uncertain
 	if w.End {
 		l.open = w.Open
 		_, _ = l.in.Peek(1) // reading the end of the body lets the connection be reused

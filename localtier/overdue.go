@@ -33,7 +33,7 @@ type waitingAppend struct {
 	stored time.Time
 }
 
-// ackQueue stands for all unacknowledged appends at one level, which are acknowledged in order.
+// ackQueue represents all unacknowledged appends at one level, which are acknowledged in order.
 type ackQueue struct {
 	mu sync.Mutex
 	// watched is the first append, or the one that was newest when the previous one was acknowledged.

@@ -27,8 +27,8 @@ type mirrorGrowth struct {
 	base  mirrorUsage // when vacuum was last seen to keep up
 }
 
-// excuse accepts the table's growth so far.
-func (g *mirrorGrowth) excuse(now mirrorUsage) { g.known, g.base = true, now }
+// resetBase accepts the table's growth so far.
+func (g *mirrorGrowth) resetBase(now mirrorUsage) { g.known, g.base = true, now }
 
 // exceeds records a check, and reports whether the table has grown by more than limit because its
 // deleted pieces stay. Growth by live pieces does not count, since each writer limits its own.
@@ -37,7 +37,7 @@ func (g *mirrorGrowth) exceeds(now mirrorUsage, limit int64) bool {
 	statisticsWereReset := deleted < 0
 	mostAreRemoved := kept <= deleted/2
 	if !g.known || statisticsWereReset || mostAreRemoved {
-		g.excuse(now)
+		g.resetBase(now)
 		return false
 	}
 	grown := now.sizeBytes - g.base.sizeBytes

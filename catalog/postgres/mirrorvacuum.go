@@ -121,7 +121,7 @@ func (m mirrorStore) judgeVacuum(s vacuumState, limit int64) error {
 	// A short transaction spans one check. A visible snapshot that spans more explains the growth,
 	// and each writer then has a limit of its own.
 	if held > 2*limit/vacuumChecks {
-		v.growth.excuse(s.usage)
+		v.growth.resetBase(s.usage)
 	}
 	if held > limit {
 		return fmt.Errorf("%w: %s holds a snapshot that keeps more than --mirror-max (%d bytes) of this writer's rows; %s, or raise --mirror-max",

@@ -156,6 +156,8 @@ type erasing struct {
 	limitedTo     []string
 	refusal       string
 	missingFields []string
+	// receipts are read once per attempt, if a name was not found.
+	receipts []erasure.Receipt
 
 	found  *streamops.Found
 	commit streamops.ErasureCommit

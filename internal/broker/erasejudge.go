@@ -19,7 +19,7 @@ import (
 
 // judge follows the whole search, and precedes the commit.
 func (e *erasing) judge(ctx context.Context) error {
-	e.commit.Request.Named = nil // of an earlier attempt
+	e.commit.Request.Named, e.receipts = nil, nil // of an earlier attempt
 	for _, check := range []func(context.Context) error{e.checkSelectionExists, e.checkFieldsExist, e.checkPositionsExist, e.checkValuesMatch, e.checkReviewed} {
 		if err := check(ctx); err != nil {
 			return err
@@ -43,13 +43,14 @@ func (e *erasing) unlessErasedBefore(ctx context.Context, refusal error, names .
 	return nil
 }
 
-func (e *erasing) neverErased(ctx context.Context, names []uint64) ([]uint64, error) {
-	receipts, err := erasure.Receipts(ctx, e.State())
-	if err != nil {
-		return nil, err
+func (e *erasing) neverErased(ctx context.Context, names []uint64) (_ []uint64, err error) {
+	if e.receipts == nil {
+		if e.receipts, err = erasure.Receipts(ctx, e.State()); err != nil {
+			return nil, err
+		}
 	}
 	return slices.DeleteFunc(slices.Clone(names), func(name uint64) bool {
-		return slices.ContainsFunc(receipts, func(r erasure.Receipt) bool { return r.HasFound(name) })
+		return slices.ContainsFunc(e.receipts, func(r erasure.Receipt) bool { return r.HasFound(name) })
 	}), nil
 }
 

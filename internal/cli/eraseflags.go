@@ -118,7 +118,7 @@ type valueSource struct {
 	Path string `json:"path,omitempty"`
 	File string `json:"file,omitempty"`
 	// Lines has a number for each value. Without a file, it counts the uses of the flag.
-	Lines []int `json:"lines"`
+	Lines []int32 `json:"lines"`
 }
 
 // checkChoices names the flags, where a server would name the fields.
@@ -174,7 +174,7 @@ func (v *valueReader) fill() (err error) {
 func (v *valueReader) noteTyped(flag string, name listName, count int) {
 	source := valueSource{Flag: "--" + flag, Path: name.path}
 	for i := range count {
-		source.Lines = append(source.Lines, i+1)
+		source.Lines = append(source.Lines, int32(i+1))
 	}
 	v.sources[name] = append(v.sources[name], source)
 }
@@ -196,7 +196,11 @@ func (v *valueReader) list(flag string, name listName, typed, files []string) ([
 		if err != nil {
 			return nil, usage("--%s-file %s: %w", flag, file, err)
 		}
-		values = append(values, read.values...)
+		if len(values) == 0 { // a long list is not copied
+			values = read.values
+		} else {
+			values = append(values, read.values...)
+		}
 		v.sources[name] = append(v.sources[name], valueSource{Flag: "--" + flag + "-file", Path: name.path, File: file, Lines: read.lines})
 	}
 	return values, nil

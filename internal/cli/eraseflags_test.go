@@ -1,10 +1,13 @@
 package cli
 
 import (
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
 	"unicode/utf16"
+
+	"github.com/strandline/strandline/internal/rowformat"
 )
 
 func TestValueFilesReadAlike(t *testing.T) {
@@ -44,6 +47,24 @@ func TestValueFilesReadAlike(t *testing.T) {
 	} {
 		if _, err := readValueFile([]byte(text), "contains", ""); err == nil || !strings.Contains(err.Error(), place) || strings.Contains(err.Error(), "Jos") {
 			t.Errorf("%q: got %v", text, err)
+		}
+	}
+}
+
+func TestPlainLinesReadLikeQuotedOnes(t *testing.T) {
+	for _, flag := range []string{"contains", "where", "key"} {
+		lines := []string{"7", "a.B-c_1@x.org", "-1", "1e5", "--3--", "@", "0042"}
+		plain, err := readValueFile([]byte(strings.Join(lines, "\n")), flag, "id")
+		stopOnError(t, err)
+		quoted, err := readValueFile([]byte(`"`+strings.Join(lines, "\"\n\"")+`"`), flag, "id")
+		stopOnError(t, err)
+		if !slices.Equal(plain.values, lines) || !reflect.DeepEqual(plain, quoted) {
+			t.Errorf("%s: %v, but %v in quotes", flag, plain, quoted)
+		}
+	}
+	for _, text := range []string{",7\n8\n", "7\nemail\n", strings.Repeat("7\n", rowformat.MaxMatchValues+1)} {
+		if _, err := readValueFile([]byte(text), "contains", ""); err == nil {
+			t.Errorf("%.20q was accepted", text)
 		}
 	}
 }
@@ -90,6 +111,7 @@ func TestEraseRefusesAListInOneFlag(t *testing.T) {
 	if got := cli(t, "", "receipts", "ls", "--server", w.url); strings.Contains(got.out, "T-1") {
 		t.Errorf("a refusal has a receipt: %s", got.out)
 	}
+	erase("", "--where id=100 --where name=Liv --all --dry-run").want(t, exitOK, "2 of 2 values matched no row that meets every condition")
 	erase("", "--where name=Berg,Jos").want(t, exitOK, "Erased 1 row")
 	erase("", "--where name=Berg,Jos").want(t, exitOK, "Erased 0 rows")
 	erase("", "--where name=Liv,Jos").want(t, exitUsage, "repeat the flag")

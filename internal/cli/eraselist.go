@@ -37,7 +37,7 @@ var (
 // valueFile is the values of a file, each with the number of its line.
 type valueFile struct {
 	values []string
-	lines  []int
+	lines  []int32
 }
 
 // listReader reads the file of one flag.
@@ -59,10 +59,15 @@ func readValueFile(data []byte, flag, path string) (valueFile, error) {
 	if err != nil {
 		return valueFile{}, err
 	}
-	l := listReader{flag: flag, path: path}
-	for number := 1; text != ""; number++ {
+	most := min(strings.Count(text, "\n")+1, rowformat.MaxMatchValues)
+	l := listReader{flag: flag, path: path, valueFile: valueFile{make([]string, 0, most), make([]int32, 0, most)}}
+	for number := int32(1); text != ""; number++ {
 		var line string
 		line, text, _ = strings.Cut(text, "\n")
+		if l.continuesPlainList(line) {
+			l.values, l.lines = append(l.values, line), append(l.lines, number)
+			continue
+		}
 		if !utf8.ValidString(line) || strings.Contains(line, "\x00") {
 			return valueFile{}, fmt.Errorf("line %d: %w; save the file as UTF-8", number, textfile.ErrEncoding)
 		}
@@ -83,7 +88,28 @@ func readValueFile(data []byte, flag, path string) (valueFile, error) {
 	return l.valueFile, nil
 }
 
-func (l *listReader) add(line string, number int) error {
+// continuesPlainList spares a long list the checks of each line, which take longer than the search.
+func (l *listReader) continuesPlainList(line string) bool {
+	hasRoom := 0 < len(l.values) && len(l.values) < rowformat.MaxMatchValues
+	return hasRoom && l.column == 0 && !l.table.begun && l.flag != "position" && isAddressOrID(line)
+}
+
+// isAddressOrID accepts only what can be neither a header, a part of a table, nor several cells.
+func isAddressOrID(line string) bool {
+	hasDigitOrAt := false
+	for _, c := range []byte(line) {
+		switch {
+		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', c == '.', c == '-', c == '_':
+		case '0' <= c && c <= '9', c == '@':
+			hasDigitOrAt = true
+		default:
+			return false
+		}
+	}
+	return hasDigitOrAt
+}
+
+func (l *listReader) add(line string, number int32) error {
 	value, err := l.onlyCell(line)
 	if err != nil {
 		return err
@@ -126,7 +152,8 @@ func (l *listReader) isOwnHeader(text string) bool {
 
 // firstLooksLikeHeader finds a word above numbers or addresses. As a text, it could match anybody's rows.
 func (l *listReader) firstLooksLikeHeader() bool {
-	if l.flag != "contains" || l.hasHeader || len(l.values) < 2 || !identifier.MatchString(l.values[0]) {
+	mayHaveHeader := l.flag == "contains" && !l.hasHeader && len(l.values) > 1
+	if !mayHaveHeader || !identifier.MatchString(l.values[0]) {
 		return false
 	}
 	return !slices.ContainsFunc(l.values[1:], func(value string) bool { return !strings.ContainsAny(value, "@0123456789") })

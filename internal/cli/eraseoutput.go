@@ -30,7 +30,7 @@ func (r *eraseRequest) unmatched(e *client.Erased) (unmatched []valueSource) {
 	add := func(name listName, rows []uint64) {
 		for _, source := range r.sources[name] {
 			lines := source.Lines[:min(len(source.Lines), len(rows))] // a server of release 0.7.0 sends no counts
-			source.Lines = nil
+			source.Lines = make([]int32, 0, min(len(lines), e.UnmatchedValues))
 			for i, line := range lines {
 				if rows[i] == 0 {
 					source.Lines = append(source.Lines, line)
@@ -75,18 +75,18 @@ func (s valueSource) String() string {
 	return fmt.Sprintf("%s %s of %s", unit, rangesText(s.Lines), printable.Name(flag))
 }
 
-func rangesText(numbers []int) string {
+func rangesText(numbers []int32) string {
 	var ranges []string
 	for len(numbers) > 0 {
 		if len(ranges) == listedInText {
 			return fmt.Sprintf("%s and %d more (see --json)", strings.Join(ranges, ", "), len(numbers))
 		}
 		n := 1
-		for n < len(numbers) && numbers[n] == numbers[0]+n {
+		for n < len(numbers) && numbers[n] == numbers[0]+int32(n) {
 			n++
 		}
 		if n < 3 {
-			ranges, numbers = append(ranges, strconv.Itoa(numbers[0])), numbers[1:]
+			ranges, numbers = append(ranges, strconv.Itoa(int(numbers[0]))), numbers[1:]
 			continue
 		}
 		ranges, numbers = append(ranges, fmt.Sprintf("%d-%d", numbers[0], numbers[n-1])), numbers[n:]
@@ -152,7 +152,11 @@ func (a *deleteCommands) warnOfUnmatched(r *eraseRequest, e *client.Erased) {
 	for i, source := range unmatched {
 		places[i] = source.String()
 	}
-	a.warnf("%d of %s matched no row: %s", e.UnmatchedValues, printable.Count(values, "value"), strings.Join(places, "; "))
+	rows := "row"
+	if r.All {
+		rows = "row that meets every condition"
+	}
+	a.warnf("%d of %s matched no %s: %s", e.UnmatchedValues, printable.Count(values, "value"), rows, strings.Join(places, "; "))
 }
 
 func rowCount(n uint64) string { return printable.Count(int(n), "row") }

@@ -39,22 +39,24 @@ func (t *printedTable) skip(line, rest string, afterValues bool) bool {
 		t.hasTypes = false
 		return true
 	case isTableRule(trimmed) && t.begun:
-		t.ended = t.ended || t.bordered && afterValues && !startsWithBar(trimmed)
+		isBottomBorder := t.bordered && afterValues && !startsWithBar(trimmed)
+		t.ended = t.ended || isBottomBorder
 		return true
 	case isTableRule(trimmed):
 		return strings.HasPrefix(trimmed, "+-") || strings.ContainsAny(trimmed, "┌╭┏╔")
 	case t.begun || afterValues || trimmed == "":
 		cell := withoutBars(trimmed)
-		isCount := t.ended && boxFooter.MatchString(cell) || t.bordered && cell == "0 rows"
-		return isCount || tableFooter.MatchString(trimmed)
+		isCount, isEmpty := t.ended && boxFooter.MatchString(cell), t.bordered && cell == "0 rows"
+		return isCount || isEmpty || tableFooter.MatchString(trimmed)
 	}
 	next, rest, _ := strings.Cut(rest, "\n")
 	third, _, _ := strings.Cut(rest, "\n")
 	next, bordered := trimBlank(next), startsWithBar(trimmed)
 	t.hasTypes = bordered && startsWithBar(next) && strings.HasPrefix(trimBlank(third), "├")
-	// A line of dashes can also stand for an empty cell, and then follows a value.
+	// A line of dashes can also be an empty cell, and then follows a value.
 	isPadded := bordered || strings.HasPrefix(line, " ")
-	t.begun = t.hasTypes || isTableRule(next) && (isPadded || columnName.MatchString(trimmed))
+	isUnderlined := isTableRule(next) && (isPadded || columnName.MatchString(trimmed))
+	t.begun = t.hasTypes || isUnderlined
 	t.bordered, t.wide = t.begun && bordered, t.begun && strings.ContainsAny(withoutBars(trimmed), tableBars+"┆")
 	return t.begun
 }

@@ -147,9 +147,14 @@ func (a *rowCommands) runExport(cmd *cobra.Command, f *exportFlags) (err error) 
 
 var errNotUploaded = errors.New("acknowledged rows may be missing, because they are not uploaded yet")
 
+// stoppedAtFinding reports whether an export needs --skip-expired to continue.
+func stoppedAtFinding(err error) bool {
+	return errors.Is(err, export.ErrRowsLost) || errors.Is(err, export.ErrStale)
+}
+
 // finishExport prints the report of a run, and returns the command's error.
 func (a *rowCommands) finishExport(to string, report exportReport, err error) error {
-	stopped := errors.Is(err, export.ErrRowsLost) || errors.Is(err, export.ErrStale)
+	stopped := stoppedAtFinding(err)
 	switch {
 	case stopped && a.json:
 		err = errors.Join(err, a.printJSON(report))
@@ -246,9 +251,8 @@ func erasedAdvice(findings []export.Stale) string {
 }
 
 func explainExportError(err error, findings []export.Stale) error {
-	stopped := errors.Is(err, export.ErrRowsLost) || errors.Is(err, export.ErrStale)
 	switch {
-	case errors.Is(err, export.ErrErased) && stopped:
+	case errors.Is(err, export.ErrErased) && stoppedAtFinding(err):
 		return &exitError{code: exitDamage, err: fmt.Errorf("%w, as listed above; %s; to accept the other findings, pass --skip-expired", err, erasedAdvice(findings))}
 	case errors.Is(err, export.ErrErased):
 		return &exitError{code: exitDamage, err: fmt.Errorf("%w, as listed above; %s", err, erasedAdvice(findings))}

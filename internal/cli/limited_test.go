@@ -74,6 +74,7 @@ func TestLimitedTokenThroughTwoWriters(t *testing.T) {
 			{"", "trim " + own + " --before 0s", own},
 			{"", "rm " + own, own},
 			{"", "rm --prefix t --yes", "2 streams"},
+			{"", "rm --prefix t --purge --yes", `will end as partial, because the token covers only "team/"`},
 		} {
 			r := as("team", step.stdin, step.args)
 			lengthens := step.args == "retention rm team/"

@@ -19,7 +19,7 @@ type span struct {
 	Last  segment.Seq   `json:"last"`
 }
 
-// spans spare an erasure from reading every file that has its stream. Nil stands for any rows.
+// spans spare an erasure from reading every file that has its stream. Nil means any rows.
 type spans []span
 
 func (s *spans) add(row *exportsource.Row) {

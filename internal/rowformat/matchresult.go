@@ -58,7 +58,7 @@ const (
 const (
 	reasonPartial   = "the value is only a part of a longer address, number, word or name"
 	reasonName      = "the value is in a field's name"
-	reasonSpelling  = "the value is there in another case or spelling"
+	reasonSpelling  = "the value is there in another case or spelling, or with other white space"
 	reasonPlace     = "the field has the value one step away: in a longer text, an array, an object, JSON inside a string, another case of its name, or another part of an OTLP record"
 	reasonBinary    = "the row has binary data that was not decoded"
 	reasonEncoding  = "the row is not valid UTF-8"

@@ -2,6 +2,7 @@ package rowformat
 
 import (
 	"bytes"
+	"cmp"
 	"math/bits"
 	"slices"
 	"unicode"
@@ -49,7 +50,7 @@ type textSet struct {
 	keepsSpace bool // around the values
 	speller    *speller
 
-	// entries are sorted by their loosened texts, which are parts of texts.
+	// entries are sorted by their heads, and then by their loosened texts, which are parts of texts.
 	entries           []textEntry
 	texts             []byte
 	shortest, longest int
@@ -58,6 +59,8 @@ type textSet struct {
 	// filter has the hash of the first shortest bytes of each text.
 	filter  bitFilter
 	leaving uint64 // the weight of the byte that leaves the hash
+	// inHead has the bytes that occur in the first shortest bytes of any text.
+	inHead [256]bool
 
 	// These say that some value can be what an OTLP row shows but does not store as text.
 	hasScalar, spansFields bool
@@ -67,9 +70,11 @@ type textSet struct {
 
 type textEntry struct {
 	start, end uint32
+	// head is a part of the hash of the text's first shortest bytes. It spares most comparisons of texts.
+	head uint32
 	// prefix is the last earlier entry whose text starts this one, or -1.
 	prefix int32
-	// origin is the index of the value, and the flags below. A million entries then take 16 MB.
+	// origin is the index of the value, and the flags below. A million entries then take 20 MB.
 	origin int32
 }
 
@@ -99,20 +104,47 @@ func newTextSet(values []string, keepsSpace bool, speller *speller) *textSet {
 			}
 		}
 	}
-	slices.SortFunc(s.entries, func(a, b textEntry) int { return bytes.Compare(s.textOf(&a), s.textOf(&b)) })
+	s.indexHeads()
+	s.sortEntries()
+	if len(s.entries) <= fewTexts {
+		for i := range s.entries {
+			s.probes = append(s.probes, newCanonicalProbe(s.textOf(&s.entries[i])))
+		}
+	}
+	return s
+}
+
+func (s *textSet) indexHeads() {
 	s.filter = newBitFilter(len(s.entries))
 	for i := range s.entries {
-		text := s.textOf(&s.entries[i])
-		s.entries[i].prefix = s.prefixFrom(int32(i-1), text)
-		s.filter.add(hashOf(text[:s.shortest]))
-		if len(s.entries) <= fewTexts {
-			s.probes = append(s.probes, newCanonicalProbe(text))
+		e := &s.entries[i]
+		first := s.textOf(e)[:s.shortest]
+		for _, c := range first {
+			s.inHead[c] = true
 		}
+		hash := hashOf(first)
+		s.filter.add(hash)
+		e.head = headOf(hash)
 	}
 	for range s.shortest {
 		s.leaving *= hashFactor
 	}
-	return s
+}
+
+func headOf(hash uint64) uint32 { return uint32(hash * hashFactor >> 32) }
+
+// sortEntries also links the prefixes. A text has the head of each of its prefixes.
+func (s *textSet) sortEntries() {
+	slices.SortFunc(s.entries, func(a, b textEntry) int {
+		if a.head != b.head {
+			return cmp.Compare(a.head, b.head)
+		}
+		return bytes.Compare(s.textOf(&a), s.textOf(&b))
+	})
+	for i := range s.entries {
+		e := &s.entries[i]
+		e.prefix = s.prefixFrom(int32(i-1), e.head, s.textOf(e))
+	}
 }
 
 func (s *textSet) add(e textEntry) {
@@ -166,7 +198,10 @@ func (s *textSet) valueOf(e *textEntry) string {
 func (s *textSet) textOf(e *textEntry) []byte { return s.texts[e.start:e.end] }
 
 // prefixFrom returns the first entry in a chain of prefixes that starts a text, or -1.
-func (s *textSet) prefixFrom(entry int32, text []byte) int32 {
+func (s *textSet) prefixFrom(entry int32, head uint32, text []byte) int32 {
+	if entry < 0 || s.entries[entry].head != head {
+		return -1
+	}
 	for entry >= 0 && !bytes.HasPrefix(text, s.textOf(&s.entries[entry])) {
 		entry = s.entries[entry].prefix
 	}
@@ -184,32 +219,48 @@ func hashOf(b []byte) (h uint64) {
 // others are its chain of prefixes. The entry is -1 if there is none.
 func (s *textSet) next(loose []byte, from int) (at int, entry int32) {
 	shortest, leaving, filter := s.shortest, s.leaving, s.filter
-	if len(loose)-from < shortest {
-		return 0, -1
-	}
-	hash := hashOf(loose[from : from+shortest])
-	for at = from; ; at++ {
-		if filter.mayHave(hash) {
-			if entry = s.longestAt(loose[at:]); entry >= 0 {
-				return at, entry
+	for at = s.nextHead(loose, from); at >= 0; at = s.nextHead(loose, at+shortest+1) {
+		for hash := hashOf(loose[at : at+shortest]); ; at++ {
+			if filter.mayHave(hash) {
+				if entry = s.longestAt(loose[at:], headOf(hash)); entry >= 0 {
+					return at, entry
+				}
 			}
+			if at+shortest == len(loose) || !s.inHead[loose[at+shortest]] {
+				break
+			}
+			hash = hash*hashFactor + (uint64(loose[at+shortest]) - uint64(loose[at])*leaving)
 		}
-		if at+shortest == len(loose) {
-			return 0, -1
-		}
-		hash = hash*hashFactor + (uint64(loose[at+shortest]) - uint64(loose[at])*leaving)
 	}
+	return 0, -1
+}
+
+// nextHead returns the first offset from an offset at which shortest bytes are all in some head, or -1.
+// It looks at their end first, so that it skips most of a text with punctuation.
+func (s *textSet) nextHead(loose []byte, from int) int {
+	for checked := from; from+s.shortest <= len(loose); {
+		end := from + s.shortest
+		start := end
+		for start > checked && s.inHead[loose[start-1]] {
+			start--
+		}
+		if start == checked {
+			return from
+		}
+		from, checked = start, end
+	}
+	return -1
 }
 
 // longestAt relies on the order: each text that starts loose also starts the last one that sorts at or before it.
-func (s *textSet) longestAt(loose []byte) int32 {
+func (s *textSet) longestAt(loose []byte, head uint32) int32 {
 	after, _ := slices.BinarySearchFunc(s.entries, loose, func(e textEntry, loose []byte) int {
-		if bytes.Compare(s.textOf(&e), loose) <= 0 {
+		if e.head < head || e.head == head && bytes.Compare(s.textOf(&e), loose) <= 0 {
 			return -1
 		}
 		return 1
 	})
-	return s.prefixFrom(int32(after-1), loose)
+	return s.prefixFrom(int32(after-1), head, loose)
 }
 
 func (s *textSet) in(loose []byte) bool {

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// dotlessI stands for ı in a canonical text, which has no other capitals.
+	// dotlessI represents ı in a canonical text, which has no other capitals.
 	dotlessI     = 'I'
 	combiningDot = '\u0307'
 

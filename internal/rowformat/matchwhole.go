@@ -131,7 +131,7 @@ func (o *occurrence) standsApart() bool {
 	return ends(o.before) && ends(o.after)
 }
 
-// continues reports whether the address, number or word goes on to one side.
+// continues reports whether the address, number or word extends to one side.
 func (o *occurrence) continues(s side) bool {
 	r, rest := s.next()
 	if r == endOfText || isOneOf(o.edge(s), delimiters) {

@@ -150,7 +150,7 @@ func (s *Sim) salvage() error {
 				return fmt.Errorf("%s: quarantine %s: %s", name, q.Dir, q.Damage)
 			}
 			err := s.withWriter(m, func(p *process, w *localtier.Writer) error {
-				result, err := localtier.SalvageWith(p.ctx, q, p.salvageOptions(w, s.cfg.Hooks.writer(w).AppendWith))
+				result, err := p.salvageAll(q, w, s.cfg.Hooks.writer(w).AppendWith)
 				if result.Rows > 0 {
 					s.cover.hitLocked(s, "salvaged")
 				}

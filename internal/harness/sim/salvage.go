@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -22,6 +23,36 @@ const (
 
 type sendFunc = func(context.Context, string, []segment.Row, localtier.AppendOptions) (localtier.Result, error)
 
+// salvageAll does what an operator does: if the default refuses rows that an erasure could not search, it asks for
+// them, because the ledger expects every acknowledged row.
+func (p *process) salvageAll(q localtier.Quarantine, w *localtier.Writer, send sendFunc) (localtier.SalvageResult, error) {
+	result, err := localtier.SalvageWith(p.ctx, q, p.salvageOptions(w, func(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (localtier.Result, error) {
+		p.sim.check.salvagedByDefault(rows)
+		return send(ctx, stream, rows, o)
+	}))
+	if !errors.Is(err, localtier.ErrUnsearched) {
+		return result, err
+	}
+	p.hit("salvage refused unsearched rows")
+	options := p.salvageOptions(w, send)
+	options.IncludeUnsearched = true
+	return localtier.SalvageWith(p.ctx, q, options)
+}
+
+// salvagedByDefault checks that no row returns which an erasure has named, unless the catalog may have lost that erasure.
+func (k *checker) salvagedByDefault(rows []segment.Row) {
+	if cfg := &k.sim.cfg; cfg.Rollback || cfg.Drop {
+		return
+	}
+	k.update(func() {
+		for _, row := range rows {
+			if r := k.model.byPayload[string(row.Payload)]; r != nil && !r.erasedAt.IsZero() {
+				k.violated(ruleErasedRead, "salvage appends %q to %q, although an erasure has named it", short(r.payload), r.stream)
+			}
+		}
+	})
+}
+
 // salvageOptions salvage the process's disk through w, which serves every shard.
 func (p *process) salvageOptions(w *localtier.Writer, send sendFunc) localtier.SalvageOptions {
 	sending := func(now bool) {
@@ -31,8 +62,7 @@ func (p *process) salvageOptions(w *localtier.Writer, send sendFunc) localtier.S
 	}
 	return localtier.SalvageOptions{
 		Catalog: p.catalog, Classes: p.classes, FS: p.machine.disk, Shards: o(w),
-		IncludeUnsearched: true, // the ledger expects every acknowledged row
-		Flush:             func(ctx context.Context, _ segment.Shard) error { return w.Flush(ctx) },
+		Flush: func(ctx context.Context, _ segment.Shard) error { return w.Flush(ctx) },
 		Send: func(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (localtier.Result, error) {
 			sending(true)
 			defer sending(false)
