@@ -58,6 +58,8 @@ type PrefixDeleted struct {
 	Purging bool     `json:"purging,omitempty"`
 	// Receipt is the ID of the purge's receipt. It is empty below format level 0.7.0.
 	Receipt string `json:"receipt,omitempty"`
+	// LimitedTo has the covered prefixes, if the token covers only a part of Prefix. A purge's receipt then ends as partial.
+	LimitedTo []string `json:"limited_to,omitempty"`
 	// SkippedShards had no reachable writer. A dry run omits their unpublished rows, and Force has taken them over.
 	SkippedShards []segment.Shard `json:"skipped_shards,omitempty"`
 }

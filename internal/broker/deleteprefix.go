@@ -38,6 +38,16 @@ type PrefixDeleted struct {
 	Owned []segment.Chain
 	// Receipt is as in Deleted. An OwnedOnly request has none, because the writer that sent it does.
 	Receipt string
+	// LimitedTo has the covered prefixes, if the token covers only a part of the requested one.
+	LimitedTo []string
+}
+
+// tokenLimit returns the parts of a prefix that a token covers, or nil if it covers all of it.
+func tokenLimit(requested string, covered []string) []string {
+	if slices.Equal(covered, []string{requested}) {
+		return nil
+	}
+	return covered
 }
 
 // DeletePrefix is Delete for many streams. Each owner deletes those of its own shards. It is not
@@ -72,7 +82,7 @@ func (s *Session) DeletePrefix(ctx context.Context, q PrefixDelete) (PrefixDelet
 
 // deletePrefixes deletes the parts of the requested prefix that the caller may delete.
 func (s *Session) deletePrefixes(ctx context.Context, q PrefixDelete, prefixes []string) (_ PrefixDeleted, err error) {
-	out := PrefixDeleted{Deletion: streamops.Deletion{Sample: []string{}}}
+	out := PrefixDeleted{Deletion: streamops.Deletion{Sample: []string{}}, LimitedTo: tokenLimit(q.Prefix, prefixes)}
 	requested := q.Prefix
 	var unmatched []string // prefixes that no stream has
 	for i := 0; i < len(prefixes) && err == nil; i++ {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/strandline/strandline/catalog"
@@ -99,10 +98,7 @@ func (s *Session) searchOf(ctx context.Context, p *Purge) (search erasure.Search
 	if p.Named == "" {
 		return search, nil
 	}
-	search.Digest = []byte(p.Named)
-	if !slices.Equal(p.Prefixes, []string{p.Named}) {
-		search.LimitedTo = p.Prefixes
-	}
+	search.Digest, search.LimitedTo = []byte(p.Named), tokenLimit(p.Named, p.Prefixes)
 	search.Began, err = s.catalog.Now(ctx)
 	return search, err
 }

@@ -39,7 +39,7 @@ func (a *deleteCommands) rmPrefix(ctx context.Context, tg target, f bulkDelete) 
 			here: func(s *broker.Session, _ []catalog.Topology) error {
 				done, err := s.DeletePrefix(ctx, broker.PrefixDelete{Prefix: f.prefix, DryRun: o.DryRun, Purge: o.Purge, Reference: o.Reference, Force: f.Force || f.DryRun})
 				got = client.PrefixDeleted{
-					Prefix: f.prefix, Streams: done.Streams, Sample: done.Sample,
+					Prefix: f.prefix, Streams: done.Streams, Sample: done.Sample, LimitedTo: done.LimitedTo,
 					DryRun: o.DryRun, Purging: o.Purge && !o.DryRun, Receipt: done.Receipt, SkippedShards: done.Skipped,
 				}
 				return err
@@ -87,12 +87,25 @@ func (a *deleteCommands) rmPrefix(ctx context.Context, tg target, f bulkDelete) 
 	if done.Purging {
 		text += a.purgeNotice(ctx, tg, done.Receipt)
 	}
+	if len(done.LimitedTo) > 0 {
+		text += "\n" + tokenLimitText(done.LimitedTo)
+	}
+	if len(done.LimitedTo) > 0 && done.Receipt != "" {
+		text += fmt.Sprintf("\nThe receipt will end as partial. To complete it, repeat the command with --reference %s and a token that covers the whole prefix.", done.Receipt)
+	}
 	return printResult(a.app, done, text)
+}
+
+func tokenLimitText(limitedTo []string) string {
+	return fmt.Sprintf("The token covers only %s, so any other streams with the prefix are kept.", printable.List(limitedTo))
 }
 
 func describeMatches(d client.PrefixDeleted) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "Prefix %q matches %s.\n", d.Prefix, countOf(d.Streams, "stream"))
+	if len(d.LimitedTo) > 0 {
+		fmt.Fprintln(&b, tokenLimitText(d.LimitedTo))
+	}
 	for _, name := range d.Sample {
 		fmt.Fprintf(&b, "  %s\n", printable.Name(name))
 	}

@@ -74,7 +74,9 @@ func TestLimitedTokenThroughTwoWriters(t *testing.T) {
 			{"", "trim " + own + " --before 0s", own},
 			{"", "rm " + own, own},
 			{"", "rm --prefix t --yes", "2 streams"},
-			{"", "rm --prefix t --purge --yes", `will end as partial, because the token covers only "team/"`},
+			{"", "rm --prefix t --purge --yes", "will end as partial"},
+			{"", "rm --prefix t --dry-run", `covers only "team/"`},
+			{"", "rm --prefix t --purge --yes --json", `"limited_to"`},
 		} {
 			r := as("team", step.stdin, step.args)
 			lengthens := step.args == "retention rm team/"

@@ -42,20 +42,15 @@ func (a *app) receiptNotice(ctx context.Context, tg target, id string) string {
 	if id == "" || a.json {
 		return ""
 	}
-	when, limit := usualPurgeTime, ""
+	when := usualPurgeTime
 	// The delete has succeeded, so a receipt that cannot be read only makes the time less exact.
 	_ = a.withTarget(ctx, tg, node.ModeRead, func(c *client.Client) error {
 		found, err := c.FindReceipts(ctx, id)
 		if len(found) > 0 {
 			when = "by " + roundUp(found[0].Deadline).UTC().Format(time.RFC3339)
-			limit = printable.List(found[0].LimitedTo)
 		}
 		return err
 	})
-	if limit != "" {
-		return fmt.Sprintf("\nA running auditor removes the rows %s.\nReceipt %s will end as partial, because the token covers only %s.\n"+
-			"To complete it, repeat the command with --reference %[2]s and a token that covers the whole prefix.", when, id, limit)
-	}
 	return fmt.Sprintf("\nA running auditor removes the rows %s.\nReceipt %s. To see when it is complete, run strandline receipts show %[2]s", when, id)
 }
 

@@ -92,6 +92,8 @@ type prefixDeleted struct {
 	DryRun  bool   `json:"dry_run,omitempty"`
 	Purging bool   `json:"purging,omitempty"`
 	Receipt string `json:"receipt,omitempty"`
+	// LimitedTo has the covered prefixes, if the token covers only a part of Prefix. A purge's receipt then ends as partial.
+	LimitedTo []string `json:"limited_to,omitempty"`
 	// SkippedShards had no reachable writer. A dry run omits their unpublished rows, and force=true has taken them over.
 	SkippedShards []segment.Shard `json:"skipped_shards,omitempty"`
 	// Epoch and Shards tell a forwarding writer what owned=true covered.
@@ -105,7 +107,10 @@ func (s *server) removePrefix(w http.ResponseWriter, r *http.Request) (prefixDel
 		return prefixDeleted{}, err
 	}
 	done, err := s.session(w, r).DeletePrefix(r.Context(), q)
-	out := prefixDeleted{Prefix: q.Prefix, Deletion: done.Deletion, DryRun: q.DryRun, Purging: q.Purge && !q.DryRun, Receipt: done.Receipt, SkippedShards: done.Skipped}
+	out := prefixDeleted{
+		Prefix: q.Prefix, Deletion: done.Deletion, DryRun: q.DryRun, Purging: q.Purge && !q.DryRun,
+		Receipt: done.Receipt, LimitedTo: done.LimitedTo, SkippedShards: done.Skipped,
+	}
 	for _, c := range done.Owned {
 		if q.OwnedOnly {
 			out.Epoch, out.Shards = c.Epoch, append(out.Shards, c.Shard)

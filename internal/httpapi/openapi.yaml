@@ -2294,6 +2294,7 @@ components:
         streams: {type: integer}
         sample: {type: array, items: {type: string}, description: The first ten names.}
         skipped_shards: {type: array, items: {type: integer}, description: Shards whose writer could not be reached. A dry run omits the rows on its disk. A forced delete has taken them over.}
+        limited_to: {type: array, items: {type: string}, description: "The covered prefixes, if the token covers only a part of the requested one. A purge's receipt then ends as partial."}
         epoch: {type: integer, description: The epoch of shards.}
         shards: {type: array, items: {type: integer}, description: The shards that a request with owned covered.}
         dry_run: {type: boolean}
