@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/catalog/verbs"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/tiertest"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -61,6 +62,7 @@ func rowsWithin(t *testing.T, r *coldload.Reader, stream string, from segment.Po
 }
 
 func TestDownloadedBytes(t *testing.T) {
+	effort.Long(t)
 	const rows = 12_000
 	for _, c := range []struct{ streams, rowsPerAppend int }{{1, 100}, {1, rows / 2}, {6, 1}, {40, 1}} {
 		t.Run(fmt.Sprintf("%d streams, %d rows per append", c.streams, c.rowsPerAppend), func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -68,11 +69,12 @@ const duelStreams, duelConsumers, duelProducers = 6, 3, 2
 // compares whatever can be seen of either: seqs, answers, refusals, rows by stream and by
 // shard, cursors, lags, pulls, before and after restarts, crashes, power cuts and takeovers.
 func TestDifferential(t *testing.T) {
+	effort.Long(t)
 	seeds := 200
 	if raceEnabled {
 		seeds = 50
 	}
-	if testing.Short() {
+	if !effort.Exhaustive() {
 		seeds = 20
 	}
 	// Several at once: they mostly wait for the catalog's disk.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -66,9 +67,7 @@ func TestSweepBucketCrash(t *testing.T) {
 // TestSweepTakeover: an empty directory takes the chain of an owner that left a slot
 // standing unabsorbed, while a call to the bucket fails.
 func TestSweepTakeover(t *testing.T) {
-	if testing.Short() {
-		t.Skip("fails every call in every form")
-	}
+	effort.Sweep(t)
 	t.Parallel()
 	forms := []faultstore.Form{faultstore.FormNotApplied, faultstore.FormAnswerLost, faultstore.FormCrash, faultstore.FormCrashAfter}
 	for _, sticky := range []bool{false, true} {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -79,6 +80,7 @@ func TestCallersThatWaitKeepToTheUploadBudget(t *testing.T) {
 }
 
 func TestPacedLoadsKeepTheirBill(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	const duration = time.Minute
 	open := func(pause func(*rand.Rand) time.Duration) func(*slowBucket) {

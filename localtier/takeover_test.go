@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -238,6 +239,7 @@ func TestZombieAtEachStep(t *testing.T) {
 // TestRaceAtEachStep: while one takes the chain, another takes it from under it, at each
 // step, with each kind of directory. One of them serves, and every row is where it was.
 func TestRaceAtEachStep(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	for _, dir := range []string{"empty", "resumes", "taken from", "left over"} {
 		for _, step := range []Step{StepAcquired, StepTakenBack, StepLetGo, StepSetAside, StepSent, StepFencePlaced, StepFenced, StepJudged} {
@@ -327,8 +329,9 @@ func (w *world) prepareRacer(kind string) []string {
 // In the end every `shared` acknowledgement is in the history once, and every `local` one
 // too whose disk was not lost, some by way of quarantine; never one twice.
 func TestTakeoverModel(t *testing.T) {
+	effort.Long(t)
 	seeds := uint64(24)
-	if testing.Short() {
+	if !effort.Exhaustive() {
 		seeds = 6
 	}
 	for seed := range seeds {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -76,9 +77,7 @@ func (x *tier) converge() {
 // cuts the protocol there. Each time another settler converges, and the cleanup
 // finds nothing lost and nothing unwatched.
 func TestSweepStoreAndCatalog(t *testing.T) {
-	if testing.Short() {
-		t.Skip("fails every call in every form")
-	}
+	effort.Sweep(t)
 	sweep(t, []form{notApplied, answerLost, crash, crashAfter}, func(t *testing.T, w *world) {
 		x := smallParts(t)
 		x.scene()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -76,6 +77,7 @@ func (x *tier) download(stream string, since time.Time) (rows int, bytes int64) 
 }
 
 func TestLastHourOfAWeekDownloadsAtMostThree(t *testing.T) {
+	effort.Long(t)
 	const streams, rowsPerHour = 2, 400
 	for name, objectMin := range map[string]int64{"stream objects": 64 << 10, "a pack": segment.ChunkRawMax} {
 		t.Run(name, func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/harness/audittest"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/mirror"
 	erased "github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/objstore"
@@ -265,6 +266,7 @@ func TestReceiptOfADeleteThatNeverHappenedIsDropped(t *testing.T) {
 }
 
 func TestErasureSurvivesAFaultAtEachCall(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	audittest.SweepMixed(t, audittest.AllForms(), func(t *testing.T, f *audittest.Faults) {
 		x := newReceiptTier(audittest.NewReplicated(t, true))

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/catalog/dbsession"
 	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/audittest"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/failovertest"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/memstore"
@@ -43,9 +44,7 @@ func TestRetirementSurvivesAFailoverAtEachCall(t *testing.T) {
 }
 
 func TestAllDutiesSurviveAFailoverAtEachCall(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it sweeps several hundred calls")
-	}
+	effort.Sweep(t)
 	failovertest.Sweep(t, func(t *testing.T, f *failovertest.Failover) {
 		e := newErasure(audittest.New(t, memstore.Options{}), 256)
 		e.SettleAll()

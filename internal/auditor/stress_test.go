@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/harness/audittest"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -205,6 +206,7 @@ func (s *stress) read(ctx context.Context, t *testing.T, name string) {
 // call in forty failing. Then the faults stop: every row is there, nothing is
 // damaged, nothing leaks, nothing stands.
 func TestK19ThreeAuditorsUnderFaults(t *testing.T) {
+	effort.Long(t)
 	x := audittest.NewOnSQLite(t, memstore.Options{Shuffle: 7, PageSize: 50})
 	defer goleak.VerifyNone(t, goleak.IgnoreCurrent())
 	x.Policies()

@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/harness/audittest"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -137,6 +138,7 @@ func count(calls []string, name string) (n int) {
 // TestK7TeardownDuringEachStepOfEachRewrite: every stream is deleted, and torn down by
 // another auditor, during each call of the auditor that rewrites. No byte is left.
 func TestK7TeardownDuringEachStepOfEachRewrite(t *testing.T) {
+	effort.Long(t)
 	for _, s := range scenes() {
 		t.Run(string(s.duty), func(t *testing.T) {
 			for at := 1; ; at++ {

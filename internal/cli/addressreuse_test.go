@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -54,6 +55,7 @@ func (r *reusedAddress) newClient(t *testing.T) *client.Client {
 }
 
 func TestReusedAddressGetsNoRequests(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	rows := []segment.Row{{Payload: []byte("stray")}}
 	appendWith := func(ctx context.Context, r *reusedAddress, c *client.Client) error {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/selftest/catalogbench"
 )
 
@@ -15,9 +16,7 @@ import (
 // measure PostgreSQL. It runs as a process: the detector makes SQLite ten times dearer, and
 // the package's own tests run the same under it.
 func TestBenchCatalog(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs a benchmark")
-	}
+	effort.Large(t)
 	t.Parallel()
 	dir, binary := t.TempDir(), buildBinary(t)
 	bench := func(more ...string) result {

@@ -43,7 +43,7 @@ func TestNewFilesAreClosedToOthers(t *testing.T) {
 	cli(t, "", "backup", "run", "--dir", dir, "--to", "file://"+vault).want(t, exitOK)
 	cli(t, "", "export", "--prefix", "payroll", "--dir", dir, "--to", filepath.Join(root, "export")).want(t, exitOK)
 	stopOnError(t, os.Chmod(filepath.Join(dir, "catalog.db-turnstile"), 0o644)) // as earlier releases left it
-	cli(t, "", "rebuild", "--dir", dir, "--yes").want(t, exitOK)
+	cli(t, "", "rebuild", "--dir", dir, "--yes", "--assume-stopped").want(t, exitOK)
 	open = append(open, openToOthers(t, root, true)...)
 	if open = append(open, openToOthers(t, filepath.Dir(vault), true)...); len(open) > 0 {
 		t.Errorf("open to other users: %q", open)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 // signalAfter is a context that is cancelled once it has been checked a number of times.
@@ -33,9 +35,7 @@ func (c *signalAfter) Err() error {
 }
 
 func TestInterruptedCommandsNameTheSignal(t *testing.T) {
-	if testing.Short() {
-		t.Skip("interrupts each command at every step")
-	}
+	effort.Sweep(t)
 	t.Parallel()
 	s := newRebuildSite(t, "", "bucket")
 	cause := errors.New("stopped by a signal")

@@ -23,6 +23,7 @@ import (
 	"time"
 
 	processes "github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/internal/httpapi"
 )
@@ -170,9 +171,10 @@ func postRows(ctx context.Context, base, stream string, body []byte) (first uint
 // TestSIGKILL kills `up` at random moments under load, again and again on one
 // directory: every acknowledged row is there after each restart's end, in order, once.
 func TestSIGKILL(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	kills := 50
-	if testing.Short() {
+	if !effort.Exhaustive() {
 		kills = 8
 	}
 	binary := buildBinary(t)

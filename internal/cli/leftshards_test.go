@@ -8,12 +8,14 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/node"
 )
 
 // TestLeftShards: a writer whose disk has unpublished rows of shards that it was not started
 // with says so, at its start and in its status, until somebody published them.
 func TestLeftShards(t *testing.T) {
+	effort.Long(t)
 	binary, tier, disk := buildBinary(t), sharedFour(t), t.TempDir()
 	args := with([]string{"writer", "--dir", disk, "--http", "127.0.0.1:0", "--segment-age", "1h", "--ack", "local"}, tier...)
 	stream := streamOf(4, 3)

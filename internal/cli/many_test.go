@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/segment"
 )
@@ -173,6 +174,7 @@ func TestDriveProcesses(t *testing.T) {
 // TestFencedWriter: a writer that lost its shards to another finds out, and its next start
 // on the same disk sets the rows aside that never were published; salvage brings them back.
 func TestFencedWriter(t *testing.T) {
+	effort.Long(t)
 	tier := sharedFour(t)
 	disk := t.TempDir()
 	name := streamOf(4, 3)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 const incompleteWarning = "recent rows may be missing"
@@ -130,6 +131,7 @@ func wantIncomplete(t *testing.T, dir, cause string, renew func()) {
 }
 
 func TestReadsFailWithoutTheOwnerOfLocalRows(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	refusing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) }))
 	t.Cleanup(refusing.Close)

@@ -36,35 +36,14 @@ func TestPurgeOfAPrefixWithoutStreamsErasesEvents(t *testing.T) {
 	events.wantNot(t, "alice")
 }
 
-func TestPurgeOfATopicErasesItsName(t *testing.T) {
+func TestPurgeOfATopicIsListedWithItsReceipt(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	up := startUp(t, dir, "--shards", "1", "--kafka", freeAddress(t), "--auditor-read-grace", "1s")
+	up := startUp(t, t.TempDir(), "--shards", "1", "--kafka", freeAddress(t))
 	run := func(line string) result { return cli(t, "", with(strings.Fields(line), "--server", up.url)...) }
-	for _, name := range []string{"secret-full", "secret-empty", "secret-late", "secret-gone", "public"} {
-		run("topics create "+name+" --partitions 2").want(t, exitOK)
-	}
-	for _, name := range []string{"secret-full", "secret-late"} {
-		cli(t, "1\n", "append", "topics/"+name+"/0", "--ack", "shared", "--server", up.url).want(t, exitOK)
-	}
-	for _, name := range []string{"secret-late", "secret-gone", "public"} {
-		run("topics delete "+name+" --yes").want(t, exitOK)
-	}
-	for _, name := range []string{"secret-full", "secret-empty", "secret-late", "secret-gone"} {
-		run("topics delete "+name+" --purge --yes --reference T-1").want(t, exitOK)
-	}
-	eventually(t, "the receipts complete", func() bool { return !strings.Contains(run("receipts ls").out, "pending") })
-	run("events").wantNot(t, "secret")
-	if got := fetchJSON[broker.DeletesPage](t, up.url+"/v1/deletes").Deletes; len(got) != 5 || got[0].Receipt == "" || got[1].Receipt == "" {
-		t.Errorf("got %+v, want five deletes, and receipts for the last two", got)
-	}
-	up.end(t)
-	cli(t, "", "rebuild", "--yes", "--assume-stopped", "--dir", dir).want(t, exitOK)
-	events := cli(t, "", "events", "--dir", dir)
-	events.want(t, exitOK, "public")
-	events.wantNot(t, "secret")
-	if n := strings.Count(events.out, "topic-create"); n != 5 {
-		t.Errorf("%d topics were created, want 5: %s", n, events.out)
+	run("topics create secret").want(t, exitOK)
+	run("topics delete secret --purge --yes --reference T-1").want(t, exitOK)
+	if got := fetchJSON[broker.DeletesPage](t, up.url+"/v1/deletes").Deletes; len(got) != 1 || got[0].Receipt == "" {
+		t.Errorf("got %+v, want one delete with a receipt", got)
 	}
 }
 

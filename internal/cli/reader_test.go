@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/internal/server/health"
@@ -176,6 +177,7 @@ func TestAuditorServes(t *testing.T) {
 // TestManyMachines: three writers on twelve shards, two auditors and two readers, all as
 // processes on PostgreSQL and MinIO, without a directory but the writers'.
 func TestManyMachines(t *testing.T) {
+	effort.Long(t)
 	binary := buildBinary(t)
 	server := realstore.Minio(t)
 	t.Setenv("STRANDLINE_CATALOG", pgserver.NewDatabase(t))

@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
 )
@@ -76,6 +77,7 @@ func TestRebuildLossIsReportedUntilAccepted(t *testing.T) {
 }
 
 func TestUnverifiedRebuildFailsEveryKindOfRead(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	s := newRebuildSite(t, "", "bucket")
 	w := start(t, s.args("writer", "--dir", t.TempDir(), "--kafka", "127.0.0.1:0")...)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/segment"
@@ -43,6 +44,7 @@ type recordedEvent struct{ Time, Kind, Subject, Detail string }
 
 // TestReleasedBackups is TestReleasedData for the data set of writeBackups.
 func TestReleasedBackups(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	all := releases(t)
 	for _, release := range all[slices.Index(all, firstWithBackups):] {
@@ -173,9 +175,6 @@ func (d *dataSet) checkKeptSlot(t *testing.T) {
 	cli(t, "", d.args("cat", protectedStream, "--published")...).wantOut(t, "one two three four")
 	d.repairKeptSlot(t)
 	cli(t, "", d.args("cat", damagedStream, "--published")...).wantOut(t, "kept")
-	if testing.Short() {
-		return // the rest waits for read graces
-	}
 	eventually(t, "the repaired slot is deleted", func() bool {
 		cli(t, "", d.settleArgs()...).want(t, exitOK)
 		return len(d.keptSlots(t)) == 0

@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 // firstWithErasures also introduced receipts, prefix cursors, idle rules and typed exports. They have a sixth data set.
@@ -53,6 +55,7 @@ type recordedReceipt struct {
 
 // TestReleasedErasures is TestReleasedData for the data set of writeErasures.
 func TestReleasedErasures(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	all := releases(t)
 	for _, release := range all[slices.Index(all, firstWithErasures):] {
@@ -147,9 +150,6 @@ const remainingOrders = `{"customer":{"id":7},"item":"desk"} {"customer":{"id":7
 func (d *dataSet) completeErasure(t *testing.T) {
 	if findPayload(d.dir, erasedItem) != nil || findPayload(d.dir, pendingItem) == nil {
 		t.Fatal("the data set must have the row of the pending erasure, and no other erased row")
-	}
-	if testing.Short() {
-		t.Skip("the rest waits for three read graces")
 	}
 	w := start(t, with(d.writerArgs(filepath.Join(d.dir, "writer")), "--shards", "auto")...)
 	waitForShards(t, w.url, 1)

@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/node"
@@ -75,6 +76,7 @@ func firstPartition(name string) string { return "topics/" + name + "/0" }
 
 // TestReleasedLedger is TestReleasedData for the data set of writeLedger.
 func TestReleasedLedger(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	all := releases(t)
 	for _, release := range all[slices.Index(all, firstWithTransactions):] {

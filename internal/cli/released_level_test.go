@@ -21,6 +21,7 @@ import (
 	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/catalog/verbs"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/journal"
@@ -31,13 +32,11 @@ import (
 
 // TestReleasedDataSurvivesACrashInItsMigration lets one more write succeed in each run, until the migration ends.
 func TestReleasedDataSurvivesACrashInItsMigration(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	for _, release := range releases(t) {
 		for _, engine := range []string{"sqlite", "postgres"} {
 			t.Run(release+"/"+engine, func(t *testing.T) {
-				if testing.Short() && (release != firstWithTopics || engine != "sqlite") {
-					t.Skip("the quick tests cover one release")
-				}
 				t.Parallel()
 				writes := 0
 				for crashAndRecover(t, release, engine, writes) {

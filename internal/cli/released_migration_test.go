@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/catalog/formatlevel"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/streams/producerwindow"
 	"github.com/strandline/strandline/segment"
@@ -36,6 +37,7 @@ const (
 
 // TestReleasedMigration is TestReleasedData for the data set of writeMigration.
 func TestReleasedMigration(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	all := releases(t)
 	for _, release := range all[slices.Index(all, firstWithImports):] {
@@ -79,18 +81,12 @@ func (d *dataSet) restartMigration(t *testing.T) {
 
 // takeOverMigration first compacts the release's slots.
 func (d *dataSet) takeOverMigration(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the quick tests cover a restart and a lost catalog")
-	}
 	cli(t, "", with(d.settleArgs(), keepDeletedRows...)...).want(t, exitOK)
 	d.finishMigration(t, t.TempDir(), "--steal")
 }
 
 // rebuildMigration has the previous catalog.
 func (d *dataSet) rebuildMigration(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the quick tests cover a restart and a lost catalog")
-	}
 	d.rebuild(t)
 	d.finishMigration(t, t.TempDir())
 }

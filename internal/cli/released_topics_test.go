@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 )
 
@@ -48,6 +49,7 @@ var (
 
 // TestReleasedTopics is TestReleasedData for the data set of writeTopics.
 func TestReleasedTopics(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	all := releases(t)
 	for _, release := range all[slices.Index(all, firstWithTopics):] {

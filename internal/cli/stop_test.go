@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/realstore"
 )
 
@@ -67,6 +68,7 @@ func exitOf(err error) int {
 // TestStopInOrder: on SIGTERM /readyz fails while rows are still taken, then what is under
 // way ends well, then all is published, then the lease is given up.
 func TestStopInOrder(t *testing.T) {
+	effort.Long(t)
 	binary := buildBinary(t)
 	tier := sharedFour(t)
 	w := startProcess(t, binary, with([]string{"writer", "--dir", t.TempDir(), "--http", "127.0.0.1:0", "--drain-delay", "3s", "--segment-age", "1h", "--shared-window", "10s"}, tier...)...)
@@ -104,6 +106,7 @@ func TestStopInOrder(t *testing.T) {
 
 // TestSecondSignal ends a process at once; what was acknowledged is on its disk.
 func TestSecondSignal(t *testing.T) {
+	effort.Long(t)
 	binary := buildBinary(t)
 	tier, disk := shared(t), t.TempDir()
 	args := with([]string{"writer", "--dir", disk, "--segment-age", "1h"}, tier...)

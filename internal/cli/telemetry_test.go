@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/server/telemetry"
 )
 
@@ -124,6 +125,7 @@ func missingOf(command string, families map[string]*dto.MetricFamily) (missing [
 // TestTelemetryPushOfAProcess: a process whose collector is away serves, says so once, and
 // ends in time; one whose collector is there pushes.
 func TestTelemetryPushOfAProcess(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	got := make(chan string, 1024)
 	collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/segment"
@@ -198,6 +199,7 @@ var errStop = errors.New("stopped")
 // TestReshardResumes: the command is stopped after each of its steps, and the next one
 // goes on from there.
 func TestReshardResumes(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	steps := 0
 	for stopAt := 0; ; stopAt++ {

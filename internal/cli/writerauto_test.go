@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -30,6 +31,7 @@ func TestAutomaticWriters(t *testing.T) {
 }
 
 func TestServersWithoutShardFlagsShareTheShards(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	for _, command := range []string{"writer", "up"} {
 		t.Run(command, func(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/strandline/strandline/internal/export/exportsource"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/forgotten"
@@ -247,6 +248,7 @@ func (c *cleaning) removeWith(step int, event func() error) (reached bool, _ err
 }
 
 func TestRemovalIsKilledAtEveryStep(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	onEachFile(t, func(t *testing.T, start func() *cleaning) {
 		killed := errors.New("killed")
@@ -271,6 +273,7 @@ func TestRemovalIsKilledAtEveryStep(t *testing.T) {
 }
 
 func TestEveryRequestOfARemovalFails(t *testing.T) {
+	effort.Long(t)
 	forms := []faultstore.Form{faultstore.FormNotApplied, faultstore.FormAnswerLost, faultstore.FormCrash, faultstore.FormCrashAfter}
 	faultstore.Sweep(t, faultstore.SweepOptions{Forms: forms}, func(t *testing.T, f *faultstore.Injector) {
 		synctest.Test(t, func(t *testing.T) {

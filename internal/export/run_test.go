@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/export/exportsource"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/fsstore"
@@ -21,6 +22,7 @@ import (
 const checkpointName = stateDir + "part-0001-of-0001.checkpoint"
 
 func TestKillAtEveryStep(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	sweep := func(_ *testing.T, newSite func() *site) {
 		for step, reached := 1, true; reached; step++ {
@@ -54,6 +56,7 @@ func TestKilledPartsShareTheirFolders(t *testing.T) {
 }
 
 func TestEveryRequestFails(t *testing.T) {
+	effort.Long(t)
 	t.Run("plain", func(t *testing.T) { failEveryRequest(t, "") })
 	t.Run("table", func(t *testing.T) { failEveryRequest(t, ByDay) })
 }

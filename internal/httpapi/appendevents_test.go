@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/segment"
 )
@@ -132,6 +133,7 @@ func TestKeyFieldStoresEventsWithUnusableFields(t *testing.T) {
 }
 
 func TestKeyFieldSplitsWideBatchesAndIsSafeToRetry(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	const streams = 2*maxAppends + 1
 	a, b := newPeerPair(t)

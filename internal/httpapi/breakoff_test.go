@@ -20,6 +20,7 @@ import (
 	sdk "github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -127,6 +128,7 @@ func (w *errorLineWatch) Write(p []byte) (int, error) {
 }
 
 func TestFailedReadFailsForCurlAndThroughNginx(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	for _, rows := range []int{2, 100_000} { // the larger response exceeds the sockets' buffers
 		h, large := &patientHandler{next: rowsThen(rows)}, rows > 2

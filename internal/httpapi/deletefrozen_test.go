@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 // freeze makes a peer accept requests without ever responding, and counts the deletes that wait there.
@@ -21,6 +23,7 @@ func (p *peer) freeze() (deletes *atomic.Int64) {
 }
 
 func TestDeleteIsNotLeftWaitingAtAFrozenOwner(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	_, stream := nameOnShard("s", 1)
 	for name, request := range map[string]string{"stream": stream + "?force=", "prefix": "/v1/streams?prefix=s&force="} {

@@ -21,6 +21,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -293,7 +294,7 @@ func TestPrefixReadFetchesEachObjectOnce(t *testing.T) {
 
 func prefixReadFetchesEachObjectOnce(t *testing.T, s *site, _ http.Handler) {
 	streams := 100_000 // not parallel, because it measures the heap
-	if testing.Short() {
+	if !effort.Exhaustive() {
 		streams = 1000
 	}
 	var g errgroup.Group

@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -142,9 +143,7 @@ func (p paged) Streams(_ context.Context, after string, limit int) (out []catalo
 
 // TestListPages: an answer goes over as many pages of the catalog as it has to.
 func TestListPages(t *testing.T) {
-	if testing.Short() {
-		t.Skip("uses large inputs")
-	}
+	effort.Large(t)
 	p := paged{bucket: &bucket{}}
 	for i := range 2*defaultList + 5 {
 		p.names = append(p.names, fmt.Sprintf("s%06d", i))

@@ -10,6 +10,7 @@ import (
 
 	sdk "github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/streams/producerwindow"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -105,6 +106,7 @@ func TestProducersOfAForwardedRequestShareAnEntry(t *testing.T) {
 }
 
 func TestGoClientStaysFarFromTheLimit(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	rowsFor := func(from, to int) map[string][]segment.Row {
 		rows := map[string][]segment.Row{}
@@ -146,9 +148,6 @@ func TestGoClientStaysFarFromTheLimit(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if testing.Short() && c.rows > 10_000 {
-				t.Skip("appends to 70,000 streams")
-			}
 			t.Parallel()
 			a, b := newSmallWindowPair(t, c.entries)
 			ctx, cancel := context.WithCancelCause(t.Context())

@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/verbs"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 )
 
@@ -105,6 +106,7 @@ func TestRetryOfASlowCommitDoesNotWaitForOtherCommits(t *testing.T) {
 }
 
 func TestRetryOfASlowCommitReplacesALaterCommit(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	for name, later := range map[string]kmsg.OffsetCommitRequestTopicPartition{
 		"offset":       {Offset: 3},

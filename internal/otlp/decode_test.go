@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/encoding/proto"
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -130,9 +131,7 @@ func liveHeap() int64 {
 
 // Decoded at once, these requests and their rows take about a gigabyte.
 func TestLargestRequestIsStoredWithinBoundedMemory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("decodes 128 MiB twice")
-	}
+	effort.Large(t)
 	logs := batch(1000, "a")
 	logs.ResourceLogs().At(0).Resource().Attributes().PutStr("pod", strings.Repeat("x", 200))
 	for form, thousand := range map[string][]byte{asProtobuf: protobuf(t, logs), asJSON: inJSON(t, logs)} {

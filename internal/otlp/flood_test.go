@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/server/memlimit"
 )
 
@@ -85,6 +86,7 @@ func TestFloodOfStrangers(t *testing.T) {
 // TestFloodOfHeaders: who sends no message loses its place in time, and its sender may try
 // again; then the others go on.
 func TestFloodOfHeaders(t *testing.T) {
+	effort.Long(t)
 	r := receiver(t, newLog(), nil)
 	r.message = 5 * time.Second // from the headers of each to the first that finds no place, on a loaded machine, too
 	conn, _ := server(t, r, Guarding{}, time.Second)
@@ -104,6 +106,7 @@ func TestFloodOfHeaders(t *testing.T) {
 
 // TestFloodOfChecks: health has places of its own, which come back by themselves.
 func TestFloodOfChecks(t *testing.T) {
+	effort.Long(t)
 	r := receiver(t, newLog(), nil)
 	r.check = 5 * time.Second // as above
 	conn, _ := server(t, r, Guarding{}, time.Second)

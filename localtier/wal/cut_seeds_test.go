@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 // cutSeeds is how many seeds TestPowerCutSeeds runs; the environment may ask for
@@ -23,13 +25,14 @@ const (
 // rest. A model stands beside: every acknowledged frame is there after each cut,
 // in order, once, and there is no false corruption.
 func TestPowerCutSeeds(t *testing.T) {
+	effort.Long(t)
 	first, n := uint64(0), uint64(cutSeeds)
 	switch {
 	case os.Getenv(envCutSeed) != "":
 		first, n = envNumber(t, envCutSeed), 1
 	case os.Getenv(envCutSeeds) != "":
 		n = envNumber(t, envCutSeeds)
-	case testing.Short() || raceEnabled:
+	case !effort.Exhaustive() || raceEnabled:
 		n = cutSeeds / 20
 	}
 	var count cutCount

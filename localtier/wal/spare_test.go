@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -331,9 +332,7 @@ func TestDamageInALongerFileIsCorruption(t *testing.T) {
 // The power goes at every step of housekeeping, sealing and starting a segment
 // over a spare file, and of the adoption of one: every acknowledged row is there.
 func TestPowerCutAtEveryStepWithSpareFiles(t *testing.T) {
-	if testing.Short() {
-		t.Skip("cuts the power at every step")
-	}
+	effort.Sweep(t)
 	for step := 0; ; step++ {
 		ended := false
 		for seed := range uint64(16) {
@@ -404,6 +403,7 @@ func goOnAfter(t *testing.T, fsys *powercut.FS, about string, all bool) {
 // Any one operation fails: nothing acknowledged is lost, and what is not poisoned
 // goes on.
 func TestFaultAtEveryStepWithSpareFiles(t *testing.T) {
+	effort.Long(t)
 	for _, kind := range []powercut.Kind{
 		powercut.KindOpen, powercut.KindCreate, powercut.KindWrite, powercut.KindTruncate, powercut.KindSync,
 		powercut.KindRename, powercut.KindSyncDir, powercut.KindRemove,
@@ -446,8 +446,9 @@ func TestFaultAtEveryStepWithSpareFiles(t *testing.T) {
 
 // TestPowerCutsAtRandomMoments with spare files, zeros ahead and housekeeping.
 func TestPowerCutsWithSpareFiles(t *testing.T) {
+	effort.Long(t)
 	seeds := 300
-	if testing.Short() || raceEnabled {
+	if !effort.Exhaustive() || raceEnabled {
 		seeds = 40
 	}
 	for seed := range uint64(seeds) {

@@ -5,15 +5,14 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/selftest/storebench"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/internal/gcstest"
 )
 
 func TestBenchStoreByURL(t *testing.T) {
-	if testing.Short() {
-		t.Skip("moves several hundred MiB")
-	}
+	effort.Large(t)
 	bucket := gcstest.New()
 	server := httptest.NewServer(bucket)
 	defer server.Close()

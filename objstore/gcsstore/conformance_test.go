@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/bucket/doctor"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/faultproxy"
 	"github.com/strandline/strandline/internal/harness/storetest"
 	"github.com/strandline/strandline/objstore"
@@ -67,6 +68,7 @@ func faults() map[string]faultproxy.Fault {
 
 // TestEveryRequestMayFail injects each fault into each request of an object's life in turn.
 func TestEveryRequestMayFail(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	for name, fault := range faults() {
 		t.Run(name, func(t *testing.T) {

@@ -20,6 +20,7 @@ import (
 	"github.com/strandline/strandline/internal/auditor/dryrun"
 	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/harness/audittest"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/node"
@@ -183,15 +184,16 @@ func (x *site) compareHistory(seed uint64, seen map[string]int) {
 }
 
 func TestPlanMatchesTheRealRun(t *testing.T) {
+	effort.Long(t)
 	seeds := uint64(4)
-	if testing.Short() {
+	if !effort.Exhaustive() {
 		seeds = 1
 	}
 	seen := map[string]int{}
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { newSite(t, onSQLite(t)).compareHistory(seed, seen) })
 	}
-	if testing.Short() {
+	if !effort.Exhaustive() {
 		return
 	}
 	for _, outcome := range []string{

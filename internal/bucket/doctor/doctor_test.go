@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/bucket/doctor"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/objstore"
@@ -122,9 +123,7 @@ func directory(t testing.TB) *fsstore.Driver {
 // TestSweepOfFaults: whichever call fails, in whatever way, the doctor ends, says no more
 // than is known, and leaves nothing.
 func TestSweepOfFaults(t *testing.T) {
-	if testing.Short() {
-		t.Skip("fails every call in turn")
-	}
+	effort.Sweep(t)
 	for name, run := range map[string]func(context.Context, objstore.Driver, doctor.Options) (doctor.Report, error){
 		"run": doctor.Run, "quick": doctor.Quick,
 	} {

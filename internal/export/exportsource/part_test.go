@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -60,7 +61,7 @@ func (s *site) costOf(jobs ...*job) (c cost) {
 
 func TestPartsShareTheDownload(t *testing.T) {
 	workloads := []workload{{"logs/%d", 100, 3, 10}}
-	if !testing.Short() {
+	if effort.Exhaustive() {
 		workloads = append(workloads, workload{"logs/%d", 1, 2, 75_000}, workload{"logs/%d", 20_000, 1, 1})
 	}
 	for _, w := range workloads {

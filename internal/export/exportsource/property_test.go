@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/segment"
 )
@@ -36,8 +37,9 @@ type history struct {
 }
 
 func TestEachRowIsExportedOnceOrReported(t *testing.T) {
+	effort.Long(t)
 	seeds := uint64(12)
-	if testing.Short() {
+	if !effort.Exhaustive() {
 		seeds = 4
 	}
 	for seed := range seeds {

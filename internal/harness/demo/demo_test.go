@@ -10,9 +10,7 @@ import (
 // TestDemo is `make demo` on the whole corpus and a directory as bucket. Without EXHAUSTIVE=1 it
 // takes a twentieth of the corpus.
 func TestDemo(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for real processes and timeouts")
-	}
+	effort.Large(t)
 	t.Parallel()
 	dir := t.TempDir()
 	runDemo(t, dir, fileBackend(dir), func(i int, _ *pkg) bool { return effort.Exhaustive() || i%20 == 0 })
@@ -20,9 +18,7 @@ func TestDemo(t *testing.T) {
 
 // TestDemoMinio is `make demo STORE=minio` on a sixth of the corpus.
 func TestDemoMinio(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs an S3 server")
-	}
+	effort.Large(t)
 	t.Parallel()
 	dir := t.TempDir()
 	back, done, err := minioBackend(t.Context(), dir)

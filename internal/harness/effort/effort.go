@@ -19,13 +19,27 @@ func Exhaustive() bool { return InReleaseCheck() }
 // InReleaseCheck reports whether the environment has EXHAUSTIVE=1, which the release check sets.
 func InReleaseCheck() bool { return os.Getenv("EXHAUSTIVE") == "1" }
 
+// Long marks a test that takes seconds, so that make test leaves it to CI.
+func Long(t testing.TB) {
+	if testing.Short() {
+		t.Skip("left to make checks")
+	}
+}
+
+// Large marks a test of large inputs, or of a benchmark or demo. It belongs to the part exhaustive.
+func Large(t testing.TB) {
+	if !Exhaustive() {
+		t.Skip(SkipMessage)
+	}
+}
+
 // OtherStores marks a test that needs an object store server other than MinIO.
 func OtherStores(t testing.TB) { leaveToReleaseCheck(t) }
 
 // Collector marks a test that needs the OpenTelemetry Collector or telemetrygen.
 func Collector(t testing.TB) { leaveToReleaseCheck(t) }
 
-// Sweep marks a test that takes a driver through every fault or interleaving.
+// Sweep marks a test that takes a driver or a job through every fault or interleaving.
 func Sweep(t testing.TB) { leaveToReleaseCheck(t) }
 
 // KafkaEcosystem marks a test that needs Apache Kafka's broker, tools or frameworks, or a client's own test suite.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/storetest"
 	"github.com/strandline/strandline/objstore"
 )
@@ -30,6 +31,7 @@ var ownFaults = []string{"/k13/put", "/reads", "/cas"}
 // promise all the same. What drivers promise is about one attempt, whose right answer
 // to a fault is an error: their suite has no place here.
 func TestConformanceUnderFaults(t *testing.T) {
+	effort.Sweep(t)
 	cells(t, conformUnderFaults)
 }
 

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -27,6 +28,7 @@ type tallies map[string]int
 // requests land late or twice. The counter ends exact: what a worker was told, or read
 // back after "unknown", is what stands, and late requests change nothing any more.
 func TestCounter(t *testing.T) {
+	effort.Sweep(t)
 	for name, fault := range map[string]Fault{
 		"drop": DropAnswer{}, "late": nil, "twice": Duplicate{KeepFirst: true}, "reset": Reset{},
 	} {
@@ -54,6 +56,7 @@ func TestCounter(t *testing.T) {
 // BUG: PutIfMatch cannot know of repeats that it did not make. Whoever needs to be sure
 // reads its own mark in the body, as this counter does.
 func TestCounterTwice(t *testing.T) {
+	effort.Sweep(t)
 	cells(t, func(t *testing.T, c *cell) {
 		c.under(t, &Rule{Name: "twice", Ops: []objstore.Op{objstore.OpPut}, When: Share(1, 4), Fault: Duplicate{}})
 		told := c.count(t, func() {})

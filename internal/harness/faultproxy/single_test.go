@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -58,6 +59,7 @@ const mostExtra = 4
 // hears nothing of it, the bucket holds what the call says, no upload is left, and the
 // requests that it cost are few.
 func TestSingleFault(t *testing.T) {
+	effort.Sweep(t)
 	cells(t, func(t *testing.T, c *cell) {
 		each(t, c, mutations, func(t *testing.T, m mutation, key string) {
 			plain := c.spend(t, m, key+"/plain", nil)

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -18,6 +19,7 @@ import (
 // it won wrote it, whoever was told that it lost did not, and if nobody won, one of those
 // who were told "unknown" did.
 func TestStorm(t *testing.T) {
+	effort.Sweep(t)
 	const keys, contestants = 24, 4
 	cells(t, func(t *testing.T, c *cell) {
 		late := &ApplyLate{}

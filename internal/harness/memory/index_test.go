@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 // held is an index with what it should hold.
@@ -59,7 +61,7 @@ func (h *held) ranges(t *testing.T, at int) {
 // TestIndex holds an index, and clones taken on the way, against maps.
 func TestIndex(t *testing.T) {
 	seeds := uint64(4)
-	if testing.Short() {
+	if !effort.Exhaustive() {
 		seeds = 1
 	}
 	for seed := range seeds {

@@ -13,15 +13,14 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/sqlite"
 	"github.com/strandline/strandline/internal/harness/catalogtest"
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 // TestTwin runs the suite on two catalogs at once, this one and SQLite's: every verb
 // goes to both, and has to give the same answer, rows, order, versions and ids
 // included. So whatever the suite does not look at is compared as well.
 func TestTwin(t *testing.T) {
-	if testing.Short() {
-		t.Skip("repeats the conformance suite on two catalogs")
-	}
+	effort.Sweep(t)
 	calls := 0
 	t.Run("suite", func(t *testing.T) {
 		catalogtest.Run(t, func(t *testing.T, o catalogtest.Options) catalog.Catalog {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/sim"
 )
 
@@ -17,6 +18,7 @@ var (
 
 // TestAutoWriters runs automatic assignment under all faults and rules.
 func TestAutoWriters(t *testing.T) {
+	effort.Long(t)
 	coverage, moves := sim.Coverage{}, []string{"handover", "fast failover", "slow failover"}
 	// Few seeds have a slow failover, and any new catalog query changes which.
 	lacksMove := func(ran uint64) bool { return *autoSeeds >= 10 && ran < 40 && len(coverage.Missing(moves)) > 0 }
@@ -43,6 +45,7 @@ func TestAutoWriters(t *testing.T) {
 
 // TestAutoIncidents runs the scripted fault of each injected assignment bug, without the bug.
 func TestAutoIncidents(t *testing.T) {
+	effort.Long(t)
 	for _, p := range sim.Plants() {
 		name, ok := strings.CutPrefix(p.Name, "auto: ")
 		if !ok {

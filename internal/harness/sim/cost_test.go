@@ -7,12 +7,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/sim"
 	"github.com/strandline/strandline/objstore"
 )
 
 // TestI9 counts what seeds cost in which nothing goes wrong.
 func TestI9(t *testing.T) {
+	effort.Long(t)
 	sum := sim.Coverage{}
 	for n := range uint64(max(8, *seeds/50)) {
 		r := run(t, sim.Calm(*from+n))

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 func TestExemptionsAreDocumented(t *testing.T) {
@@ -39,6 +41,7 @@ func defaultDeployment(seed uint64, workload func(Config) Config) Config {
 
 // The checker refuses every exemption there, so a run that needed one would violate its rule.
 func TestNoExemptionAppliesToTheDefaultDeployment(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	for name, workload := range map[string]func(Config) Config{
 		"streams":      func(c Config) Config { return c },

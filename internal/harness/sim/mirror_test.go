@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -35,6 +36,7 @@ func runClean(t *testing.T, cfg Config) {
 
 // TestMirrorScenarios runs each scenario without a bug. TestPlants adds the bugs.
 func TestMirrorScenarios(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	for _, p := range mirrorPlants() {
 		t.Run(strings.TrimPrefix(p.Name, "mirror: "), func(t *testing.T) {

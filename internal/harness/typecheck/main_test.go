@@ -5,9 +5,12 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 func TestFindsATestThatCompilesOnlyOnLinux(t *testing.T) {
+	effort.Long(t)
 	dir := t.TempDir()
 	err := os.CopyFS(dir, fstest.MapFS{
 		"go.mod":    {Data: []byte("module example\ngo 1.26\n")},

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/kafka/stored/importwire"
 )
 
@@ -128,6 +129,7 @@ func TestTheTargetDecidesWhatIsSupported(t *testing.T) {
 }
 
 func TestCatchingUpNamesTheFailedTopics(t *testing.T) {
+	effort.Long(t)
 	m := newMigration(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
 	"github.com/strandline/strandline/localtier"
@@ -16,6 +17,7 @@ import (
 )
 
 func TestCleaningBoundsBytes(t *testing.T) {
+	effort.Long(t)
 	const keys, size, rounds = 200, 1000, 40
 	for _, objectMin := range []int64{1, 0} { // stream objects, then packs
 		inCleanSite(t, "", func(t *testing.T, x *cleanSite) {

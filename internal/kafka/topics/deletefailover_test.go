@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/verbs"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/streams/streamops"
@@ -157,6 +158,7 @@ func TestRepeatedPrefixDeleteLeavesTheStreamDeletedAfterAFailover(t *testing.T) 
 }
 
 func TestDeleteRecordsCoversSlotsThatAFailoverLost(t *testing.T) {
+	effort.Long(t)
 	for _, kept := range []int{0, 5} {
 		atEachCall(t, func(ctx context.Context, x *topicSite, f *failover) {
 			w := x.start()

@@ -2,6 +2,8 @@ package topics
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
@@ -45,6 +47,44 @@ func TestPurgeTopicHasAReceiptThatSurvivesARebuild(t *testing.T) {
 		work := sitetest.Must(tasks[0].Work(t.Context(), x.Cat))(t)
 		if len(work.Targets) != 1 || work.Targets[0].Stream != erasure.TagOf(orders0Stream) || x.purgeMarkers() != 1 {
 			t.Errorf("the work is %+v, with %d purge markers", work, x.purgeMarkers())
+		}
+	})
+}
+
+func TestPurgeOfATopicErasesItsName(t *testing.T) {
+	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
+		events := func() string {
+			return fmt.Sprint(sitetest.Must(x.Cat.AuditRows(t.Context(), 0, 1000))(t))
+		}
+		w := x.start()
+		for _, name := range []string{"secret-full", "secret-empty", "secret-late", "secret-gone", "public"} {
+			w.create(name, 2)
+		}
+		for _, name := range []string{"secret-full", "secret-late"} {
+			w.Write("topics/"+name+"/0", localtier.AckShared, 1, 1)
+		}
+		for _, name := range []string{"secret-late", "secret-gone", "public"} {
+			x.Must(w.DeleteTopic(t.Context(), name))
+		}
+		for _, name := range []string{"secret-full", "secret-empty", "secret-late", "secret-gone"} {
+			sitetest.Must(w.PurgeTopic(t.Context(), name, "T-1"))(t)
+		}
+		x.Audit()
+		for _, r := range sitetest.Must(erasure.Receipts(t.Context(), x.Cat))(t) {
+			if r.State != erasure.Complete {
+				t.Errorf("the receipt is %+v", r)
+			}
+		}
+		if got := events(); strings.Contains(got, "secret") {
+			t.Errorf("the events are %s", got)
+		}
+		if got := sitetest.Must(w.caller.Deletes(t.Context(), broker.DeletesQuery{Limit: 100}))(t).Deletes; len(got) != 5 || got[0].Receipt == "" || got[1].Receipt == "" {
+			t.Errorf("got %+v, want five deletes, and receipts for the last two", got)
+		}
+		w.Stop()
+		x.Rebuild(false)
+		if got := events(); strings.Contains(got, "secret") || !strings.Contains(got, "public") || strings.Count(got, "topic-create") != 5 {
+			t.Errorf("want five created topics, of which only one has its name: %s", got)
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/dbsession"
 	"github.com/strandline/strandline/internal/catalog/verbs"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/failovertest"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/sitetest"
@@ -37,6 +38,7 @@ func (x *topicSite) needsRebuild() bool {
 }
 
 func TestDeletesSurviveAFailoverAtEachCall(t *testing.T) {
+	effort.Long(t)
 	for _, c := range []struct {
 		name    string
 		purges  int

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/internal/harness/tiertest"
@@ -144,6 +145,7 @@ func settledTier(t *testing.T, wrap func(objstore.Driver) objstore.Driver) (x *t
 
 // TestLossOfSettled: damage of one chunk leaves the others, which are told.
 func TestLossOfSettled(t *testing.T) {
+	effort.Long(t)
 	x, object, pack := settledTier(t, nil)
 	chunks := chunksOf(t, x.Mem.Dump()[object])
 	if len(chunks) < 3 {
@@ -209,9 +211,7 @@ func TestLossOfChunksApart(t *testing.T) {
 // TestLossUnproven: no call that fails or comes short, whichever it is, ends in a proof,
 // neither of a sound object nor of a damaged one; nor does one bad moment of a disk.
 func TestLossUnproven(t *testing.T) {
-	if testing.Short() {
-		t.Skip("fails every read of a proof in turn")
-	}
+	effort.Sweep(t)
 	var fate func() faultstore.Fault
 	tier, object, _ := settledTier(t, func(d objstore.Driver) objstore.Driver {
 		return faultstore.Wrap(d, func(c faultstore.Call) faultstore.Fault {

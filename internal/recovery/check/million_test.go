@@ -18,6 +18,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/recovery/witness"
@@ -247,9 +248,7 @@ func (m *million) Get(_ context.Context, key string, r objstore.Range, _ string)
 // per 1,000 keys and one GET per object that refs name. Of 200,000 objects 100 B each would
 // be seen.
 func TestManyObjects(t *testing.T) {
-	if testing.Short() {
-		t.Skip("checks a large bucket")
-	}
+	effort.Large(t)
 	manyObjects(t, manyObjectsOfTest, 20<<20)
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/tiertest"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/segment"
@@ -82,6 +83,7 @@ func (m *meanwhile) Chains(ctx context.Context) ([]catalog.ChainRow, error) {
 // TestRaces: what settles, trims, reaps and absorbs do while a walk goes on, at any
 // of its looks, is never a finding.
 func TestRaces(t *testing.T) {
+	effort.Long(t)
 	for name, c := range map[string]struct {
 		before, act func(x *tiertest.Tier)
 		pending     bool // dead objects wait for the reap afterwards

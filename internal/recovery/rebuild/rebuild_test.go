@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/node"
@@ -23,6 +24,7 @@ import (
 )
 
 func TestRandomHistories(t *testing.T) {
+	effort.Long(t)
 	names := []string{"a", "b", "big", "big" + strings.Repeat("é", 90)}
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

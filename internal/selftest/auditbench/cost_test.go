@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/orphan"
@@ -127,9 +128,7 @@ func TestI9OfALife(t *testing.T) {
 // TestRequestsStayBounded settles many batches, through two generations of packs, with all
 // sizes 1/256 of the defaults: so a request here stands for one there.
 func TestRequestsStayBounded(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs a benchmark")
-	}
+	effort.Large(t)
 	const (
 		scale   = 256
 		batches = 64

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/internal/selftest/storebench"
@@ -83,9 +84,7 @@ func tiny(t *testing.T) Options {
 // TestEveryPart runs all parts on each kind of store, and what was written is gone. No
 // time is held against anything; counts are.
 func TestEveryPart(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs a benchmark")
-	}
+	effort.Large(t)
 	ctx := context.Background()
 	t.Run("memstore", func(t *testing.T) {
 		o := tiny(t)

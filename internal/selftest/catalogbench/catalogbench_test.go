@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/segment"
@@ -51,9 +52,7 @@ func checkDatabase(t *testing.T, d *Database) {
 
 // TestSQLite: everything once, and nothing is left.
 func TestSQLite(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs a benchmark")
-	}
+	effort.Large(t)
 	dir := t.TempDir()
 	var steps []string
 	o := quick(dir)
@@ -90,6 +89,7 @@ func TestSQLite(t *testing.T) {
 
 // TestPostgres: the same beside it, and no schema is left.
 func TestPostgres(t *testing.T) {
+	effort.Large(t)
 	ctx, dsn := context.Background(), pgserver.NewDatabase(t)
 	o := quick(t.TempDir())
 	o.Postgres, o.NoSQLite = dsn, true

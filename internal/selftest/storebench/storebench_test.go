@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/objstore"
@@ -113,6 +114,7 @@ func complete(t *testing.T, r Report, contenders int) {
 
 // TestEveryCell runs all cells in each kind of store, and what was written is gone.
 func TestEveryCell(t *testing.T) {
+	effort.Large(t)
 	ctx := context.Background()
 	t.Run("memstore", func(t *testing.T) {
 		s := storeOn(t, memstore.New(memstore.Options{}))
@@ -216,6 +218,7 @@ func (i *interrupting) Delete(ctx context.Context, keys []string) ([]objstore.De
 
 // TestCancel: a run that is interrupted in a call leaves nothing.
 func TestCancel(t *testing.T) {
+	effort.Large(t)
 	server := realstore.Minio(t)
 	cfg := miniostore.Config{
 		Endpoint: server.Endpoint, Bucket: server.NewBucket(t), PathStyle: true, AccessKey: server.AccessKey, SecretKey: server.SecretKey,

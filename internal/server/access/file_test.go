@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 // entryOf makes a token and its entry.
@@ -88,6 +90,7 @@ func TestBrokenLines(t *testing.T) {
 }
 
 func TestMostTokens(t *testing.T) {
+	effort.Long(t)
 	var text strings.Builder
 	for i := range MaxTokens + 1 {
 		_, e := entryOf(t, "n"+string(rune('a'+i%26))+strings.Repeat("x", i/26), "read")

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"unsafe"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/internal/streams/namespace"
 	"github.com/strandline/strandline/objstore"
@@ -70,9 +71,7 @@ func TestTableIsCompactAndKeepsTheLastAppends(t *testing.T) {
 }
 
 func TestWindowHoldsFiveThousandKeysPerSecond(t *testing.T) {
-	if testing.Short() {
-		t.Skip("adds two million keys")
-	}
+	effort.Large(t)
 	const perTick, ticks = 5000, windowTicks + slackTicks + 2*sweepTicks + 1
 	budget := NewBudget(Limits{})
 	w := New(budget)

@@ -16,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 func TestShapesOfPartitions(t *testing.T) {
@@ -90,6 +92,7 @@ func changeRandomly(rng *rand.Rand, l *fakeLog, compacted bool) {
 }
 
 func TestTwoImportersWithFaults(t *testing.T) {
+	effort.Long(t)
 	for seed := range uint64(2) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()

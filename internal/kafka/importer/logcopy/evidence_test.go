@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 func partsOf(r *kmsg.FetchResponse) (parts []*kmsg.FetchResponseTopicPartition) {
@@ -88,9 +90,10 @@ func (a *adversary) onFetch(r *kmsg.FetchResponse) {
 }
 
 func TestAnAdversarialSourceLosesNoRecord(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	seeds := uint64(12)
-	if testing.Short() {
+	if !effort.Exhaustive() {
 		seeds = 2
 	}
 	for seed := range seeds {
