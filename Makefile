@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 GO    ?= go
 STORE ?= file
-SEEDS ?= $(if $(filter test-sim,$@),1000,2000)
+SEEDS ?= $(if $(filter test-sim,$@),200,2000)
 # Packages, and tests per package, that run at once. Most wait for processes, disks and leases more
 # than they compute, except under the race detector. With more than two cores: make test JOBS=16
 JOBS ?= $(if $(filter test-long test-cluster test-packages kafka-check,$@),6,4)
@@ -96,7 +96,7 @@ test-packages: ## in full, all tests of PKGS
 test-sim-long: ## the long tests of the simulator, such as its injected bugs
 	$(GOTEST) -timeout=90m -long ./internal/harness/sim
 
-test-sim: ## the simulator over SEEDS seeds (default 1000) starting at FROM (default 1)
+test-sim: ## the simulator over SEEDS seeds (default 200) starting at FROM (default 1)
 	$(GOTEST) -timeout=90m ./internal/harness/sim -run '^TestSim$$' -seeds=$(SEEDS) -from=$(or $(FROM),1)
 
 race: ## in full and with the race detector, the tests of PKGS that run the product in-process

@@ -11,7 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/harness/sim"
 )
 
-var backupSeeds = flag.Uint64("backupseeds", 78, "how many seeds TestBackups runs, starting at -from")
+var backupSeeds = flag.Uint64("backupseeds", seedsByTier(16, 78), "how many seeds TestBackups runs, starting at -from")
 
 // withBackups is the run of a seed in TestSim, with backups and reads without the catalog. One in 13 has HTTP clients instead.
 func withBackups(n uint64) sim.Config {

@@ -10,7 +10,7 @@ import (
 	"github.com/strandline/strandline/internal/harness/sim"
 )
 
-var brokerSeeds = flag.Uint64("brokerseeds", 40, "how many seeds TestBrokers runs, starting at -from")
+var brokerSeeds = flag.Uint64("brokerseeds", seedsByTier(12, 40), "how many seeds TestBrokers runs, starting at -from")
 
 // TestBrokers runs appends, reads, follows and cursors through any writer, under random faults.
 func TestBrokers(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/sim"
 	"github.com/strandline/strandline/internal/harness/tuning"
 )
@@ -33,6 +34,14 @@ var (
 	onlyRecommended = flag.Bool("recommended", false, "skip the seeds of TestSim that do not run the recommended configuration")
 	logs            = flag.Bool("logs", false, "print what the processes log")
 )
+
+// seedsByTier returns the default number of seeds of a test.
+func seedsByTier(inCI, inReleaseCheck uint64) uint64 {
+	if effort.Exhaustive() {
+		return inReleaseCheck
+	}
+	return inCI
+}
 
 func TestMain(m *testing.M) {
 	sim.Prepare()

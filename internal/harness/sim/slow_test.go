@@ -9,7 +9,7 @@ import (
 	"github.com/strandline/strandline/internal/harness/sim"
 )
 
-var slowSeeds = flag.Uint64("slowseeds", 12, "how many seeds TestSlowDependencies runs, starting at -from")
+var slowSeeds = flag.Uint64("slowseeds", seedsByTier(4, 12), "how many seeds TestSlowDependencies runs, starting at -from")
 
 // Twelve consecutive seeds cover both dependencies and both kinds of clients, for one writer and for all.
 func TestSlowDependencies(t *testing.T) {

@@ -182,6 +182,23 @@ func TestSnapshotOfASourceThatLostRowsIsIncomplete(t *testing.T) {
 	})
 }
 
+func TestTruncatedReadMarksNoSnapshotAsIncomplete(t *testing.T) {
+	onRunSite(t, func(t *testing.T, x *runSite) {
+		x.fillEveryKind()
+		x.onVault = func(c faultstore.Call) (f faultstore.Fault) {
+			if c.Op == objstore.OpGet && strings.HasPrefix(c.Key, backup.DataPrefix) {
+				f.Kind = faultstore.ShortBody
+			}
+			return f
+		}
+		x.roundFails(objstore.ErrShort)
+		x.onVault = func(faultstore.Call) (f faultstore.Fault) { return f }
+		if m := x.round(); m.Incomplete != "" {
+			t.Errorf("the next snapshot is incomplete: %s", m.Incomplete)
+		}
+	})
+}
+
 func TestCheckReadsEachCopyOnce(t *testing.T) {
 	onRunSite(t, func(t *testing.T, x *runSite) {
 		x.Audit()
