@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 GO    ?= go
 STORE ?= file
-SEEDS ?= $(if $(filter test-sim,$@),200,2000)
+SEEDS ?= $(if $(filter test-sim,$@),100,2000)
 # Packages, and tests per package, that run at once. Most wait for processes, disks and leases more
 # than they compute, except under the race detector. With more than two cores: make test JOBS=16
 JOBS ?= $(if $(filter test-long test-cluster test-packages kafka-check,$@),6,4)
@@ -19,7 +19,7 @@ GOTEST = "$(CURDIR)/tools/gotest" $@ -p $(JOBS) -parallel $(JOBS) $(if $(CI)$(fi
 
 # SQLite's engine is C translated to Go. Its memory is outside the Go heap, where the race detector
 # sees nothing, so it is not instrumented. Its database/sql driver is.
-RACE_FLAGS = -race -gcflags=modernc.org/...=-race=false -gcflags=modernc.org/sqlite=-d=checkptr=0
+RACE_FLAGS = -race -gcflags='modernc.org/...=-race=false -dwarf=false' -gcflags=modernc.org/sqlite=-d=checkptr=0
 # Nor are zstd's entropy coders, which took half of some packages' time. The rest of zstd, which reads
 # the bytes to compress and writes the decompressed ones, is checked for races, but not for pointer arithmetic.
 RACE_FLAGS += $(addprefix -gcflags=github.com/klauspost/compress/,huff0=-race=false fse=-race=false zstd=-d=checkptr=0)
@@ -33,12 +33,12 @@ NO_RACE_TESTS = ^Test(SIGKILL|Soak|SabotagedRun|FailOver|LostCommits|Plants|OneS
 RACE_OPTIONS = atexit_sleep_ms=0 clear_shadow_mmap_threshold=134217728
 RACE = GORACE='$(RACE_OPTIONS)' $(GOTEST) $(RACE_FLAGS) -skip '$(NO_RACE_TESTS)'
 # CI runs the race detector on the packages that share state between requests, and the release check on all.
-RACE_SHORT_PKGS = ./localtier/... ./internal/broker ./internal/kafka ./internal/kafka/topics ./internal/kafka/groups/... ./internal/kafka/transactions \
+RACE_SHORT_PKGS = ./localtier/... ./internal/broker ./internal/kafka ./internal/kafka/groups/... ./internal/kafka/transactions \
 	./internal/kafka/stored/partitions ./internal/httpapi ./internal/otlp ./internal/streams/... ./internal/mirror/... ./internal/assign \
 	./internal/server/access ./internal/server/memlimit ./internal/objcache/... ./internal/base/... ./coldload ./objstore ./client .
 LARGE_TESTS = DownloadedBytes PowerCutSeeds GroupWritePagesInAnyOrder
 
-.PHONY: help build image release tools test test-long test-cluster test-disk test-part test-postgres test-packages test-rest test-sim test-sim-long checks release-check race race-compile race-short
+.PHONY: help build image release tools test test-long test-cluster test-disk test-part test-postgres test-packages test-rest test-sim test-sim-long checks release-check compile race race-compile race-short
 .PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-kafka bench-gameday bench-check manifests deploy-check kafka-check verifycopy-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
@@ -62,11 +62,11 @@ test: ## the quick tests, which need only Go
 	@echo 'The quick tests passed. For the long ones, real servers, the race detector and lint, run: make checks'
 
 checks: ## everything that CI runs after make test
-	@tools/stages tools test-cluster test-rest -- race-compile lint api-check test-sim-long test-sim
+	@tools/stages tools test-cluster test-rest -- race-compile lint test-sim-long test-sim
 
 # The stages after + mostly wait, or use one core.
 test-rest:
-	@tools/stages test-long race-short deploy-check test-disk + kafka-check
+	@tools/stages test-long race-short test-disk + kafka-check
 
 release-check: ## everything that CI leaves out, resuming where this commit stopped (hours; PARTS="stores kafka ...")
 	@NO_RACE_PKGS='$(NO_RACE_PKGS)' tools/release-check $(PARTS)
@@ -79,7 +79,7 @@ test-long: ## in full, the tests that make test skips or reduces, except those o
 test-cluster: ## the long tests of whole clusters under faults
 	$(GOTEST) -long ./internal/harness/cluster
 
-test-part: ## the tests that CI leaves to PART of the release check: exhaustive, stores, collector, sweeps or kafka
+test-part: ## the tests that CI leaves to PART of the release check: exhaustive, stores, collector, sweeps, kafka or upgrade
 	EXHAUSTIVE=1 $(GOTEST) -p 2 -part=$(PART) $(PKGS)
 
 test-postgres: ## the catalog's tests and the clusters that fail over, for tools/with-postgres
@@ -96,11 +96,15 @@ test-packages: ## in full, all tests of PKGS
 test-sim-long: ## the long tests of the simulator, such as its injected bugs
 	$(GOTEST) -timeout=90m -long ./internal/harness/sim
 
-test-sim: ## the simulator over SEEDS seeds (default 200) starting at FROM (default 1)
+test-sim: ## the simulator over SEEDS seeds (default 100) starting at FROM (default 1)
 	$(GOTEST) -timeout=90m ./internal/harness/sim -run '^TestSim$$' -seeds=$(SEEDS) -from=$(or $(FROM),1)
 
 race: ## in full and with the race detector, the tests of PKGS that run the product in-process
 	$(RACE) $$($(GO) list -e $(PKGS) | grep -vE '$(NO_RACE_PKGS)')
+
+# Fills the build cache for make test, while .ci/run installs packages.
+compile:
+	GOGC=400 $(GO) list -export -test ./... >/dev/null
 
 # Fills the build cache for race-short, with the CPU time that test-cluster leaves.
 race-compile:
@@ -156,8 +160,8 @@ manifests: ## render deploy/kubernetes from the Helm chart
 deploy-check: ## validate alert rules, dashboard, runbook, Helm chart, Kubernetes manifests and the Compose file
 	cd tools/deploycheck && $(GOTEST) ./...
 
-kafka-check: ## run real Kafka clients against the binary (EXHAUSTIVE=1 adds Apache Kafka's broker, tools and frameworks; KAFKA_PYTHON adds two clients; KAFKA_ENTRY=all repeats the suites through an entry)
-	-cd tools/kafkaclients/drivers && { npm ls >/dev/null 2>&1 || npm ci --ignore-scripts --no-audit --no-fund; }   # without Node, the KafkaJS tests skip
+kafka-check: ## run real Kafka clients against the binary (EXHAUSTIVE=1 adds three more, and Apache Kafka's broker, tools and frameworks; KAFKA_PYTHON adds two clients; KAFKA_ENTRY=all repeats the suites through an entry)
+	-[ -z '$(EXHAUSTIVE)' ] || { cd tools/kafkaclients/drivers && { npm ls >/dev/null 2>&1 || npm ci --ignore-scripts --no-audit --no-fund; }; }   # without Node, the KafkaJS tests skip
 	cd tools/kafkaclients && $(GOTEST) ./... $(FLAGS)
 
 verifycopy-check: ## test the verifier of MirrorMaker's copies

@@ -237,9 +237,7 @@ func TestAStaleCatalogIsNotMigrated(t *testing.T) {
 
 // TestRollingUpgradeOfAnOldDeployment migrates a deployment of 0.3.0 while a writer of 0.7.0 serves it at level 0.6.0.
 func TestRollingUpgradeOfAnOldDeployment(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs a released binary")
-	}
+	effort.Upgrade(t)
 	t.Parallel()
 	released := releasedProgram(t, firstWithErasures)
 	for _, engine := range []string{"sqlite", "postgres"} {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -25,9 +26,7 @@ import (
 // and compacts and reads its rows. On PostgreSQL, appends are mirrored.
 // It ends by raising the format level.
 func TestRollingUpgrade(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs a released binary")
-	}
+	effort.Upgrade(t)
 	t.Parallel()
 	all := releases(t)
 	current := buildBinary(t)

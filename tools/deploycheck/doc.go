@@ -23,7 +23,7 @@
 //	faults_test.go     what a check found; mistakes that it has to find
 //	*mistakes_test.go  those mistakes, a line each
 //
-// `make deploy-check` runs all of it; `make lint` runs what starts no service. What it does
+// `make deploy-check` runs all of it, as a part of the release check. What it does
 // not do: draw a panel, or ask a cluster. What the API server checks beyond its types
 // (names, enumerations, sums) is only looked at where a mistake was thinkable.
 package deploycheck

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/harness/apachekafka"
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 // client is one Kafka client library or program. Each call uses new connections.
@@ -200,13 +201,16 @@ func clients() []entry {
 	all := []entry{
 		{name: "java", client: javaClient{}, probe: javaProbe},
 		{name: "franz-go", client: franz{}, lacks: []feature{fetchErrors, sendOffsets}},
-		{name: "sarama", client: saramaClient{}, lacks: []feature{fetchErrors, userLogins}},
-		{name: "kafka-go", client: kafkaGo{}, lacks: []feature{idempotence, transactions, emptyFields, userLogins}},
 		{name: "kcat", client: kcat{}, probe: []string{"kcat", "-V"}, lacks: []feature{admin, timestamps, endings, sendOffsets, oauthBearer}},
-		{
-			name: "kafkajs", client: driver{"node", "drivers/kafkajs.js"}, lacks: []feature{snappy, lz4, zstd, nullHeaders, errorTexts},
-			probe: []string{"node", "-e", "require.resolve('./drivers/node_modules/kafkajs')"},
-		},
+	}
+	if effort.Exhaustive() {
+		all = append(all,
+			entry{name: "sarama", client: saramaClient{}, lacks: []feature{fetchErrors, userLogins}},
+			entry{name: "kafka-go", client: kafkaGo{}, lacks: []feature{idempotence, transactions, emptyFields, userLogins}},
+			entry{
+				name: "kafkajs", client: driver{"node", "drivers/kafkajs.js"}, lacks: []feature{snappy, lz4, zstd, nullHeaders, errorTexts},
+				probe: []string{"node", "-e", "require.resolve('./drivers/node_modules/kafkajs')"},
+			})
 	}
 	if python := os.Getenv("KAFKA_PYTHON"); python != "" {
 		all = append(all,

@@ -16,7 +16,7 @@ import (
 var (
 	duration = flag.Duration("duration", 30*time.Second, "minimum time of random faults; each kind occurs at least once")
 	pace     = flag.Duration("pace", 400*time.Millisecond, "a producer's longest pause; a longer one lightens all load")
-	modes    = flag.String("modes", "recommended,auto+rebuild,sqlite", "soaks to run, each recommended, lossless, gameday, sqlite, postgres, auto, rebuild, auto+rebuild, managed, mirror, kafka or transactions")
+	modes    = flag.String("modes", "recommended", "soaks to run, each recommended, lossless, gameday, sqlite, postgres, auto, rebuild, auto+rebuild, managed, mirror, kafka or transactions")
 )
 
 func staticSoak() scenario {

@@ -10,7 +10,7 @@ const SkipMessage = "left to make release-check"
 
 // Parts maps parts of the release check to the functions below. A part runs every test that can reach its function.
 var Parts = map[string]string{
-	"exhaustive": "Exhaustive", "stores": "OtherStores", "collector": "Collector", "sweeps": "Sweep", "kafka": "KafkaEcosystem",
+	"exhaustive": "Exhaustive", "stores": "OtherStores", "collector": "Collector", "sweeps": "Sweep", "kafka": "KafkaEcosystem", "upgrade": "Upgrade",
 }
 
 // Exhaustive reports whether a test should run its longest variant.
@@ -44,6 +44,9 @@ func Sweep(t testing.TB) { leaveToReleaseCheck(t) }
 
 // KafkaEcosystem marks a test that needs Apache Kafka's broker, tools or frameworks, or a client's own test suite.
 func KafkaEcosystem(t testing.TB) { leaveToReleaseCheck(t) }
+
+// Upgrade marks a test that builds the newest release.
+func Upgrade(t testing.TB) { leaveToReleaseCheck(t) }
 
 func leaveToReleaseCheck(t testing.TB) {
 	if !InReleaseCheck() {
