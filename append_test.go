@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
@@ -40,6 +41,7 @@ func TestAppendAllocations(t *testing.T) {
 }
 
 func TestAppendsDoNotEvictKeys(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	ctx, db := t.Context(), open(t, strandline.Options{Dir: t.TempDir(), Shards: 1})
 	keyed := func() client.Appended {

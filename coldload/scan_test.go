@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/internal/harness/tiertest"
 	"github.com/strandline/strandline/objstore"
@@ -353,6 +354,7 @@ func TestScanFaults(t *testing.T) {
 // TestScanMemory: a chain far larger than the budget is read within it, slots or
 // settled alike.
 func TestScanMemory(t *testing.T) {
+	effort.Long(t)
 	x := tiertest.New(t, nil)
 	const slots, budget = 6, 1 << 20
 	for range slots {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/internal/harness/tiertest"
 	"github.com/strandline/strandline/internal/streams/selection"
@@ -112,6 +113,7 @@ func TestScanMergesAroundALongHole(t *testing.T) {
 
 // Restarts and compactions change the chunks, the stretches and whether rows are merged.
 func TestScanByChunkYieldsEachRowOnce(t *testing.T) {
+	effort.Long(t)
 	for seed := range uint64(30) {
 		rng, x := rand.New(rand.NewPCG(seed, 0)), tiertest.New(t, nil)
 		for range 1 + rng.IntN(8) {

@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/catalog/verbs"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -127,6 +128,7 @@ func TestAllSlowWritersServeAndKeepTheirShards(t *testing.T) {
 }
 
 func TestOneSlowWriterHandsOverUntilItRecovers(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	for _, d := range slowDistances {
 		withDistantPair(t, fmt.Sprint(d.catalog, d.bucket), 2, func(n *network, a, b *distantWriter) {

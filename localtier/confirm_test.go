@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -79,6 +80,7 @@ func TestConfirmLaterRefusals(t *testing.T) {
 }
 
 func TestOnlyABulkLoadUploadsSmallParts(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	withSlowBucket(t, 1, Config{}, func(t *testing.T, b *slowBucket) {
 		store := b.writer.shards[0].bucket.Set.First()

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/memstore"
@@ -91,6 +92,7 @@ func (b *slowBucket) load(n int, every time.Duration) (latencies []time.Duration
 }
 
 func TestSharedAckLatencyAndPuts(t *testing.T) {
+	effort.Long(t)
 	const ms, seconds = time.Millisecond, 6
 	for name, c := range map[string]struct {
 		shards       uint32

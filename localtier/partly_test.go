@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -49,6 +50,7 @@ func (f *narrowFile) WriteAt(p []byte, off int64) (int, error) {
 // disk fills between them. Its caller is told how many of its rows are durable, and these are
 // there afterwards, once; nothing of the others.
 func TestHalfOfAnAppend(t *testing.T) {
+	effort.Long(t)
 	big := make([]segment.Row, 3) // a frame each, and a segment each
 	for i := range big {
 		big[i] = segment.Row{Time: 1, Payload: bytes.Repeat([]byte{'a' + byte(i)}, 10<<20)}

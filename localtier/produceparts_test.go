@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/catalog/verbs"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/segment"
@@ -23,6 +24,7 @@ func restamped(b topic.Batch) topic.Batch {
 }
 
 func TestPartitionCompletesALargeBatch(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	w := newWorld(t, 1)
 	createTopic(t, w.cat)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/catalog/verbs"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -56,6 +57,7 @@ func TestLongSegmentAgeIsNoStall(t *testing.T) {
 }
 
 func TestFullBacklogIsNotReady(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	withFleet(t, 1, func(f *fleet) {
 		w := f.start("a", func(o *Options) {

@@ -8,6 +8,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 func bundle(t testing.TB, seg []byte, opt BundleOptions) ([]byte, *Footer) {
@@ -110,6 +112,7 @@ func checkSlotContent(t *testing.T, seg, obj []byte, f *Footer) {
 
 // More than one chunk a stream, of rows that compress well, badly and not.
 func TestBundleChunkSizes(t *testing.T) {
+	effort.Long(t)
 	rng := rand.New(rand.NewPCG(9, 10))
 	b := newBuilder(t, uuidOf(1), plainStart())
 	noise := make([]byte, 1<<20)

@@ -7,6 +7,8 @@ import (
 	"io"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 // meteredSegment counts the reads of a segment.
@@ -134,6 +136,7 @@ func TestParallelBundle(t *testing.T) {
 }
 
 func TestBusyInterleavedStreamsAreDivided(t *testing.T) {
+	effort.Long(t)
 	const streams, frames, frameBytes = 16, 30, 40 << 10
 	for name, c := range map[string]struct {
 		streamOf    func(frame int) int

@@ -448,6 +448,7 @@ func TestBurnedKeyIsNeverUsedAgain(t *testing.T) {
 // Two settlers race on one chain: the first stalls in every step in turn, until its
 // lease is over and the second one is done; then it goes on.
 func TestTwoSettlersRaceOnOneChain(t *testing.T) {
+	effort.Long(t)
 	for _, at := range []string{"Window", "Announce", "get", "create-upload", "AddUpload", "upload-part", "complete", "put", "CommitRewrite", "ResolveSettled", "ReleaseDuty"} {
 		for _, after := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s after=%t", at, after), func(t *testing.T) {

@@ -6,10 +6,12 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/segment"
 )
 
 func TestInterleavedChunksOfTheRightSizeAreKept(t *testing.T) {
+	effort.Long(t)
 	for _, slots := range []int{3, 6, 12} {
 		t.Run(fmt.Sprint(slots, " slots"), func(t *testing.T) { testKeptChunks(t, slots) })
 	}

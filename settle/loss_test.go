@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -267,6 +268,7 @@ func TestJudgeTookTheUpload(t *testing.T) {
 // Trim against settle: whenever the trim comes, nothing dead comes back, nothing
 // live is lost, and the pass converges.
 func TestTrimAgainstSettle(t *testing.T) {
+	effort.Long(t)
 	for _, at := range []string{"Window", "Announce", "get", "put", "CommitRewrite", "ResolveSettled"} {
 		for name, pos := range map[string]segment.Seq{"in the first ref": 50, "in the second ref": 150, "through the tip": 0} {
 			t.Run(at+" "+name, func(t *testing.T) {

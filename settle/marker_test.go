@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -173,6 +174,7 @@ func TestSweepRewrites(t *testing.T) {
 // Two settlers at one marker: the first stalls in every step in turn, until its lease
 // is over and the second one is done; then it goes on.
 func TestTwoSettlersAtOneMarker(t *testing.T) {
+	effort.Long(t)
 	for _, sc := range scenes() {
 		for _, at := range steps(sc) {
 			for _, after := range []bool{false, true} {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -22,6 +23,7 @@ func (x *tier) large(chunks int) {
 // Objects of large chunks move within the store: 95 % of the bytes at least, in few
 // requests, by gc and by tail-fill.
 func TestRewritesCopyWithinTheStore(t *testing.T) {
+	effort.Long(t)
 	build := func(t *testing.T) *tier {
 		x := newTier(t)
 		x.rows = nil // a reading of them all would be the longest part of this test

@@ -8,6 +8,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -49,6 +50,7 @@ func (x *tier) settleSmallSlots() (kept int, output *segment.Footer) {
 }
 
 func TestChunksThatCompressWellAreNotCompressedAgain(t *testing.T) {
+	effort.Long(t)
 	for _, others := range []int{1, 2000} {
 		x := newTier(t)
 		for range smallSlots {

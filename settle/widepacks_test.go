@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/streams/reflimit"
 )
 
@@ -27,6 +28,7 @@ func TestRefsMakeAChainDue(t *testing.T) {
 
 // As with 2,500 partitions on a shard, a batch holds less than half an object for each stream.
 func TestRefsStayBoundedUnderAWideLoad(t *testing.T) {
+	effort.Long(t)
 	const streams, objectMin = 30, 4 << 10
 	x := quickParts(t)
 	s := x.settler(Config{

@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/objstore"
@@ -59,6 +60,7 @@ func (w *world) converges() {
 // TestSweepAbsorbStore: the i-th call to a bucket fails, or the process is cut after it.
 // A cut before a call is that call not applied, which All does not go past either.
 func TestSweepAbsorbStore(t *testing.T) {
+	effort.Long(t)
 	forms := []faultstore.Form{faultstore.FormNotApplied, faultstore.FormAnswerLost, faultstore.FormCrashAfter}
 	faultstore.Sweep(t, faultstore.SweepOptions{Forms: forms, Sticky: true}, func(t *testing.T, f *faultstore.Injector) {
 		w := scene(t, f.Wrap)
@@ -73,6 +75,7 @@ func TestSweepAbsorbStore(t *testing.T) {
 // TestSweepAbsorbCatalog: the same for the catalog's verbs. A cut after a step is the
 // call after it that is not applied.
 func TestSweepAbsorbCatalog(t *testing.T) {
+	effort.Long(t)
 	for _, applied := range []bool{false, true} {
 		for i, hit := 1, true; hit; i++ {
 			ok := t.Run(fmt.Sprintf("applied=%t/%d", applied, i), func(t *testing.T) {

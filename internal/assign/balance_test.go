@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -45,6 +46,7 @@ func rebalance(weights Weights, lastDigest string) (highest, moves int) {
 }
 
 func TestBalanceByPartitions(t *testing.T) {
+	effort.Long(t)
 	const topics = 100
 	for _, c := range []struct {
 		partitions, moves int

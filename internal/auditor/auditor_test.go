@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/audittest"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/objstore"
@@ -41,6 +42,7 @@ func drop(x *audittest.Tier, streams ...string) {
 
 // K18: markers stand in the catalog; the auditor's host is lost at any moment.
 func TestK18KilledAuditorLosesNothing(t *testing.T) {
+	effort.Long(t)
 	for cut := 1; ; cut++ {
 		x := newTier(t)
 		x.Slot(audittest.Write{Stream: "s", Rows: 20, Size: 400}, audittest.Write{Stream: "t", Rows: 2, Size: 8})

@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/harness/audittest"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/internal/recovery/check"
@@ -217,6 +218,7 @@ func TestASlowRunStillReportsAFailedSlot(t *testing.T) {
 }
 
 func TestOnlyDamagedSlotsAreKept(t *testing.T) {
+	effort.Long(t)
 	restore := func(x *damagedTier, originals map[string][]byte) {
 		x.unreadable = nil
 		for key, body := range originals {

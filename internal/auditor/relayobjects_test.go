@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/harness/audittest"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/internal/kafka/stored/relayobject"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
@@ -73,6 +74,7 @@ func wantRelayObjects(x *audittest.Tier, want int) {
 }
 
 func TestRelayObjectsAreKeptForFiveMinutes(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	const perMinute = 30 * 60
 	x := newRelayTier(t, "a")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/harness/audittest"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -17,6 +18,7 @@ import (
 
 // TestStopIsNoAlarm: what a stop cuts short is not told as failed, wherever it comes.
 func TestStopIsNoAlarm(t *testing.T) {
+	effort.Long(t)
 	x := newTier(t)
 	for _, at := range []string{"call", "clock"} {
 		for n, over := 1, false; !over; n++ {

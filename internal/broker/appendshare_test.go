@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -166,6 +167,7 @@ func TestAHeavyCallerLeavesShortQueuesForAQuietOne(t *testing.T) {
 }
 
 func TestAQuietCallersLatencyAdjustsTheWindow(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	for crowding, want := range map[time.Duration]struct{ least, most int64 }{0: {24, 256}, time.Millisecond: {1, 12}} {
 		synctest.Test(t, func(t *testing.T) {

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 // suggested returns the arguments of the command in a note about a topic.
@@ -16,6 +18,7 @@ func (r result) suggested() []string {
 }
 
 func TestStreamCommandsPointToTheTopic(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	up := startUp(t, dir, "--kafka", "127.0.0.1:0", "--kafka-prefix", "k/")

@@ -424,6 +424,7 @@ func filterBytesOf(format Format, data []byte, removals ...exportsource.Removal)
 }
 
 func TestCopyKeepsEveryValueOfRecords(t *testing.T) {
+	effort.Long(t)
 	const stream = `t"\é`
 	rows := records(2*rowGroupStreams + 2000)
 	var gone []segment.Seq

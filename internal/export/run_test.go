@@ -106,6 +106,7 @@ func TestSecondProcessAtEveryStep(t *testing.T) {
 }
 
 func TestFilesDisappearAfterAKill(t *testing.T) {
+	effort.Long(t)
 	onEachLayout(t, func(t *testing.T, newSite func() *site) {
 		for answer, remove := range map[MissingFile]func(*site){FileMoved: (*site).moveFiles, FileLost: func(s *site) { s.discardStaged() }} {
 			refusals := 0

@@ -16,12 +16,14 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
 func TestFollowersShareOneGetPerSlot(t *testing.T) {
+	effort.Long(t)
 	for _, path := range []string{"/v1/streams/a/rows", "/v1/shards/0/rows"} {
 		t.Run(path, func(t *testing.T) {
 			s := newSite(t, 1)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/server/memlimit"
 )
 
@@ -130,6 +131,7 @@ func TestProduceByID(t *testing.T) {
 }
 
 func TestBatchBeyondAFrame(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	c := startServer(t, testOptions{Options: Options{Memory: memlimit.NewPool(4 * 18 << 20)}}).dial(t)
 	c.createTopic("t")

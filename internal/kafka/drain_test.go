@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/kafka/relay"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 )
@@ -81,6 +82,7 @@ func (s drainSite) wantProducedAtEnd(t *testing.T, want int64) {
 }
 
 func TestDrainRunsOnlyUnacknowledgedProduces(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	eachDrainRoute(t, func(t *testing.T, s drainSite) {
 		s.user.send(fetchOf("t", 0, patience))

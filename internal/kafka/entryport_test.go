@@ -15,6 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/tlstest"
 	"github.com/strandline/strandline/internal/kafka/relay"
 	"github.com/strandline/strandline/internal/server/memlimit"
@@ -104,6 +105,7 @@ func (l distantListener) Accept() (net.Conn, error) {
 func (distantConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.ParseIP(distantHost), Port: 1} }
 
 func TestShardPortDeliversResponsesBeforeClosing(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	for _, event := range []string{"entry stops", "owner stops", "entry sees a move", "owner sees a move", "local move"} {
 		t.Run(event, func(t *testing.T) {

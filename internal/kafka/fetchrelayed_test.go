@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/internal/kafka/relay"
 	"github.com/strandline/strandline/internal/server/memlimit"
@@ -63,6 +64,7 @@ func TestAWokenFetchTakesOneTripThroughTheBucket(t *testing.T) {
 }
 
 func TestRelayedFetchIsReadWhenItsWindowEnds(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	for name, c := range map[string]lateChange{
 		"append":              {},

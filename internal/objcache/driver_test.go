@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/internal/harness/storetest"
 	"github.com/strandline/strandline/internal/objcache"
@@ -38,6 +39,7 @@ func TestConformance(t *testing.T) {
 }
 
 func TestReadsThroughTwoInstances(t *testing.T) {
+	effort.Long(t)
 	x := newRig(t, 2, nil)
 	for i := range 16 {
 		x.put(fmt.Sprintf("seg/%d", i), mib+i)

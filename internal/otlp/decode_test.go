@@ -155,6 +155,7 @@ func TestLargestRequestIsStoredWithinBoundedMemory(t *testing.T) {
 }
 
 func TestRequestOfSeveralWindows(t *testing.T) {
+	effort.Long(t)
 	const records = 40 // all equal, so the first two windows are too
 	logs := batch(1, "a")
 	logs.ResourceLogs().At(0).Resource().Attributes().PutStr("pad", strings.Repeat("x", windowBytes/16))

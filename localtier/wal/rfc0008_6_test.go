@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -18,6 +19,7 @@ import (
 // Scenario RFC0008.6: a segment is closed by size or by age, whichever comes
 // first; a fresh one takes what follows; no frame is dropped or doubled.
 func TestRFC0008_6_SegmentRotation(t *testing.T) {
+	effort.Long(t)
 	t.Run("by size", rfc6Size)
 	t.Run("by size, to the byte", rfc6Exact)
 	t.Run("by age", rfc6Age)

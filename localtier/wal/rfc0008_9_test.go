@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -18,6 +19,7 @@ import (
 // Scenario RFC0008.9: what waits for the disk is bounded by two segments, and the
 // configuration that makes it so is checked at open, every knob at once.
 func TestRFC0008_9_UnflushedBounded(t *testing.T) {
+	effort.Long(t)
 	t.Run("random arrivals", rfc9Arrivals)
 	t.Run("each knob's range", rfc9Ranges)
 	t.Run("all faults at once", rfc9AllAtOnce)

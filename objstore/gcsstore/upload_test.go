@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/faultproxy"
 	"github.com/strandline/strandline/objstore"
 )
@@ -26,6 +27,7 @@ func stage(t *testing.T, d *Driver, count int) (id string, parts []objstore.Part
 }
 
 func TestAnotherDriverCompletesAnyNumberOfPartsOnce(t *testing.T) {
+	effort.Long(t)
 	for _, count := range []int{1, 31, 32, 33, 1025} {
 		s, ctx := newSite(t), t.Context()
 		id, parts, want := stage(t, s.direct, count)

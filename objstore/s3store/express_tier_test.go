@@ -20,6 +20,7 @@ import (
 	"github.com/strandline/strandline/catalog/sqlite"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/absorb"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/localtier"
@@ -152,6 +153,7 @@ func (x *expressTier) fsck(missing int64) {
 // TestTierOnExpress: a tier on two directory buckets, through the real client: each zone
 // away once, a takeover, settle to the regional bucket, and no slot left in either.
 func TestTierOnExpress(t *testing.T) {
+	effort.Long(t)
 	one, two := newZone(t, 1), newZone(t, 2)
 	x := newExpressTier(t, one, two)
 	want := map[string]int{}

@@ -158,6 +158,7 @@ func rare(run string) func(faultstore.Call) bool {
 
 // TestInterrupt: Ctrl-C at any call ends the run, and leaves nothing.
 func TestInterrupt(t *testing.T) {
+	effort.Long(t)
 	for n := 1; ; n += 3 {
 		ctx, cancel := context.WithCancel(t.Context())
 		mem := newMem()

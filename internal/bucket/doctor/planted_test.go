@@ -7,12 +7,14 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/bucket/doctor"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/objstore"
 )
 
 // TestPlantedFaults: each lie is found by name, and nothing else is blamed.
 func TestPlantedFaults(t *testing.T) {
+	effort.Long(t)
 	for _, p := range plants() {
 		t.Run(p.name, func(t *testing.T) {
 			t.Parallel()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/harness/tiertest"
 	"github.com/strandline/strandline/segment"
@@ -28,6 +29,7 @@ func (s *site) wantLosses(j *job, want string) {
 }
 
 func TestLosses(t *testing.T) {
+	effort.Long(t)
 	for name, c := range map[string]struct {
 		streams string // each gets a row after row 1 was exported
 		remove  func(*site)

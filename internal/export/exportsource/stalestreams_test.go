@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
@@ -36,6 +37,7 @@ func (s *site) wantStaleStreams(j *job, want ...string) {
 }
 
 func TestPurgeIsReportedOnceAndIsNoLoss(t *testing.T) {
+	effort.Long(t)
 	finish := func(s *site) { s.Audit(); s.Audit() }
 	for name, c := range map[string]struct {
 		after   func(*site)

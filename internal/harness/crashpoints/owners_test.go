@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/harness/audittest"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/localtier"
@@ -205,6 +206,7 @@ func TestCatalogAwayForAnHour(t *testing.T) {
 // The bucket is away for an hour: local acknowledgements go on, segments queue on the
 // disk up to their cap and then backpressure says so. Once it is back, all is published.
 func TestBucketAwayForAnHour(t *testing.T) {
+	effort.Long(t)
 	for _, capped := range []bool{false, true} {
 		t.Run(fmt.Sprintf("capped=%t", capped), func(t *testing.T) {
 			onSite(t, func(t *testing.T, s *site) {

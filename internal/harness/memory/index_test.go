@@ -60,6 +60,7 @@ func (h *held) ranges(t *testing.T, at int) {
 
 // TestIndex holds an index, and clones taken on the way, against maps.
 func TestIndex(t *testing.T) {
+	effort.Long(t)
 	seeds := uint64(4)
 	if !effort.Exhaustive() {
 		seeds = 1

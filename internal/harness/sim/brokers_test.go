@@ -7,6 +7,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/sim"
 )
 
@@ -14,11 +15,9 @@ var brokerSeeds = flag.Uint64("brokerseeds", seedsByTier(12, 40), "how many seed
 
 // TestBrokers runs appends, reads, follows and cursors through any writer, under random faults.
 func TestBrokers(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	seeds, coverage := *brokerSeeds, sim.Coverage{}
-	if testing.Short() {
-		seeds = 2
-	}
 	for n := *from; n < *from+seeds; n++ {
 		cfg := sim.Default(n).WithProbes()
 		if *show {

@@ -5,6 +5,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/sim"
 )
 
@@ -12,11 +13,9 @@ var deleteSeeds = flag.Uint64("deleteseeds", 20, "how many seeds TestDeletes run
 
 // TestDeletes deletes a stream through any writer during conditional appends, under random faults.
 func TestDeletes(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	seeds, coverage := *deleteSeeds, sim.Coverage{}
-	if testing.Short() {
-		seeds = 1
-	}
 	for n := *from; n < *from+seeds; n++ {
 		cfg := sim.Default(n).WithDeletes()
 		if *show {

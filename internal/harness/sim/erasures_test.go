@@ -5,6 +5,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/sim"
 )
 
@@ -13,11 +14,9 @@ var erasureSeeds = flag.Uint64("erasureseeds", 12, "how many seeds TestErasuresO
 // TestErasuresOverHTTP erases a prefix through any writer, while clients follow, pull and read. Half of the seeds mirror.
 // In a third, the clients share a prefix cursor instead.
 func TestErasuresOverHTTP(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	seeds, coverage := *erasureSeeds, sim.Coverage{}
-	if testing.Short() {
-		seeds = 1
-	}
 	for n := *from; n < *from+seeds; n++ {
 		cfg := sim.Default(n).WithBrokers().WithErasures()
 		if n/2%3 == 1 {

@@ -5,6 +5,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/sim"
 )
 
@@ -12,11 +13,9 @@ var idleSeeds = flag.Uint64("idleseeds", 12, "how many seeds TestIdleExpiry runs
 
 // TestIdleExpiry appends to a stream just as it expires, under random faults. Half of the seeds mirror.
 func TestIdleExpiry(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	seeds, coverage := *idleSeeds, sim.Coverage{}
-	if testing.Short() {
-		seeds = 1
-	}
 	for n := *from; n < *from+seeds; n++ {
 		cfg := sim.Default(n).WithIdleExpiry()
 		if n/4%2 == 1 {

@@ -49,11 +49,9 @@ func TestMirrorScenarios(t *testing.T) {
 // TestMirrorWithAutoWriters covers failovers, clients of brokers, and deletes.
 // TestSim mirrors with fixed writers.
 func TestMirrorWithAutoWriters(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	seeds := *mirrorSeeds
-	if testing.Short() {
-		seeds = 2
-	}
 	for n := *mirrorFrom; n < *mirrorFrom+seeds; n++ {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			t.Parallel()

@@ -5,6 +5,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/sim"
 )
 
@@ -12,11 +13,9 @@ var prefixSeeds = flag.Uint64("prefixseeds", 12, "how many seeds TestPrefixCurso
 
 // TestPrefixCursor shares a prefix cursor among members that use any writer, under random faults.
 func TestPrefixCursor(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	seeds, coverage := *prefixSeeds, sim.Coverage{}
-	if testing.Short() {
-		seeds = 1
-	}
 	for n := *from; n < *from+seeds; n++ {
 		cfg := sim.Default(n).WithPrefixCursor()
 		if *show {

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 const paysAlone = 400_000
@@ -16,6 +18,7 @@ const paysAlone = 400_000
 func repeated(count, size int) []int { return slices.Repeat([]int{size}, count) }
 
 func TestBucketDeliversAPrefixUnderFaults(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	var puts, cut int64
 	for seed := range uint64(24) {

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
@@ -175,6 +176,7 @@ func TestOpenTransactionsDoNotKeepAPartitionDue(t *testing.T) {
 }
 
 func TestAbortOutlivesEveryCopy(t *testing.T) {
+	effort.Long(t)
 	withoutDeletes := []string{"settle", "clean", "trim-check"}
 	for name, hold := range map[string]func(x *cleanSite, pack string){
 		"a job could still publish": func(x *cleanSite, _ string) { x.idle(11, 5*time.Minute) },

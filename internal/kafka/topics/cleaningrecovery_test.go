@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/verbs"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/node"
@@ -35,6 +36,7 @@ func TestSalvageRestoresNoCleanedValueAfterAPolicyChange(t *testing.T) {
 
 // One ref has the imported holes and a row from after the takeover. Nothing was cleaned.
 func TestSalvageIgnoresGapsBeforeTheTakeover(t *testing.T) {
+	effort.Long(t)
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		w := x.start()
 		w.createCopy(1)
@@ -56,6 +58,7 @@ func TestSalvageIgnoresGapsBeforeTheTakeover(t *testing.T) {
 }
 
 func TestSalvageTakesNoErasureForCleaning(t *testing.T) {
+	effort.Long(t)
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		w, q := x.strandPairs("a=1")
 		x.Must(setConfig(t, w.Session, topic.PolicyConfig, "delete"))
@@ -74,6 +77,7 @@ func TestSalvageTakesNoErasureForCleaning(t *testing.T) {
 }
 
 func TestSalvageRepeatsNoRetryThatWasErased(t *testing.T) {
+	effort.Long(t)
 	as := func(producer string, sequence uint64) localtier.AppendOptions {
 		return localtier.AppendOptions{Ack: localtier.AckLocal, Producer: localtier.Producer{ID: producer, Sequence: sequence}}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/verbs"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/server/access"
@@ -60,6 +61,7 @@ func TestDefaultsReachOtherWritersAndSurviveARebuild(t *testing.T) {
 }
 
 func TestDefaultRetentionSparesOverrides(t *testing.T) {
+	effort.Long(t)
 	for limit, exemptions := range map[string][]string{
 		"log.retention.ms=1":    {"retention.ms=-1", "cleanup.policy=compact"},
 		"log.retention.bytes=1": {"retention.bytes=-1", "cleanup.policy=compact"},

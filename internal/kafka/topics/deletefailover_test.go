@@ -92,6 +92,7 @@ func (x *topicSite) wantAtMost(w *topicWriter, f *failover, n int) {
 }
 
 func TestDeleteCoversASlotThatAnotherProcessRegistersAgain(t *testing.T) {
+	effort.Long(t)
 	for by, request := range map[string]func(context.Context, *Session) error{
 		"name": func(ctx context.Context, s *Session) error {
 			return sitetest.ErrOf(s.caller.Delete(ctx, orders0Stream, broker.DeleteOptions{}))
@@ -120,6 +121,7 @@ func TestDeleteCoversASlotThatAnotherProcessRegistersAgain(t *testing.T) {
 }
 
 func TestRepeatedDeleteFailsIfAFailoverLosesTheFirst(t *testing.T) {
+	effort.Long(t)
 	for by, request := range map[string]func(context.Context, *Session) error{
 		"records": func(ctx context.Context, s *Session) error { return sitetest.ErrOf(s.DeleteRecords(ctx, orders0, 2)) },
 		"time": func(ctx context.Context, s *Session) error {

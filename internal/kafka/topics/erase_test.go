@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/verbs"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/failovertest"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
@@ -337,6 +338,7 @@ func TestEraseSurvivesAFailoverAtEachCall(t *testing.T) {
 }
 
 func TestEraseContinuesAfterAKillAtEachCall(t *testing.T) {
+	effort.Long(t)
 	for calls, killed := 0, true; killed; calls++ {
 		inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 			w := x.start()

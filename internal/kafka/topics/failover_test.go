@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
@@ -125,6 +126,7 @@ func TestLostUploadsResetNoConsumer(t *testing.T) {
 }
 
 func TestUploadsThatAreRegisteredAgainDuringAFetchResetNoConsumer(t *testing.T) {
+	effort.Long(t)
 	for delay := range int64(10) {
 		atEachCall(t, func(ctx context.Context, x *topicSite, f *failover) {
 			w := x.start()

@@ -3,6 +3,7 @@ package topics
 import (
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -173,6 +174,7 @@ func TestRebuildFinishesTheDeletionOfAnEmptiedCopy(t *testing.T) {
 		x.failJournal(func() bool { return marking.Swap(false) || isEmptied() })
 		w := x.start()
 		time.Sleep(3 * topicsPoll)
+		synctest.Wait() // or the poll of this instant could get the failure
 		marking.Store(true)
 		x.Want(w.DeleteTopic(ctx, "orders"), catalog.ErrUnavailable)
 		time.Sleep(3 * topicsPoll)

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/node"
@@ -39,6 +40,7 @@ func (w *topicWriter) publishPairs(pairs ...string) {
 }
 
 func TestNothingExpiresACompactedTopic(t *testing.T) {
+	effort.Long(t)
 	for name, limit := range map[string]func(*topicSite, *Session) error{
 		"retention.ms":    func(x *topicSite, s *Session) error { return setConfig(x.T, s, retentionConfig, "1") },
 		"retention.bytes": func(x *topicSite, s *Session) error { return setConfig(x.T, s, retentionBytesConfig, "1") },
@@ -147,6 +149,7 @@ func TestCompactedTopicNeedsKeys(t *testing.T) {
 }
 
 func TestSalvageReplacesNoNewerValue(t *testing.T) {
+	effort.Long(t)
 	stopped := errors.New("stopped")
 	for name, c := range map[string]struct {
 		before   func(*topicWriter)

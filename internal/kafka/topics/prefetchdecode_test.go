@@ -4,12 +4,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
 
 func TestReplayKeepsLargeChunksCompressed(t *testing.T) {
+	effort.Long(t)
 	const partitions, uploads, frames, rowsPerFrame, rowBytes = 4, 3, 4, 40, 8 << 10
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		w := x.startIdle()

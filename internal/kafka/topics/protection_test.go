@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/streams/streamops"
@@ -101,6 +102,7 @@ func TestProtectionRefusesEveryDeleteAndSurvivesARebuild(t *testing.T) {
 }
 
 func TestProtectedRecordsExpire(t *testing.T) {
+	effort.Long(t)
 	for _, limit := range []string{retentionConfig, retentionBytesConfig} {
 		withEachProtection(t, func(t *testing.T, w *topicWriter, set protectionSwitch) {
 			w.Write(orders0Stream, localtier.AckShared, 1, 10)

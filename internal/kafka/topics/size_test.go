@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/records/recordstest"
@@ -149,6 +150,7 @@ func inSizeSites(t *testing.T, seeds uint64, test func(t *testing.T, x *topicSit
 }
 
 func TestBatchesCountAsSentAfterEveryRewrite(t *testing.T) {
+	effort.Long(t)
 	inSizeSites(t, 4, func(t *testing.T, x *topicSite, seed uint64) {
 		mirrored := seed%2 == 1
 		if mirrored {
@@ -215,6 +217,7 @@ func TestRetentionBySizeKeepsWhatKafkaKeeps(t *testing.T) {
 }
 
 func TestSizesOfOldBatchesAreEstimated(t *testing.T) {
+	effort.Long(t)
 	inSizeSites(t, 2, func(t *testing.T, x *topicSite, seed uint64) {
 		w := x.start()
 		m := newSizeModel(w, seed)
@@ -261,6 +264,7 @@ func TestABatchThatKafkaWouldCompressCountsAsCompressed(t *testing.T) {
 
 // The writer stores the largest batch in parts. Compaction divides those, and joins the small batches.
 func TestLargeBatchesCountAsSent(t *testing.T) {
+	effort.Long(t)
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		w := x.start()
 		m, random := newSizeModel(w, 0), rand.NewChaCha8([32]byte{})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/verbs"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
@@ -185,6 +186,7 @@ func TestStalledDeletionSparesTheNextTopic(t *testing.T) {
 
 // Another process deletes the topic, and may create it again, before each catalog call of a deletion in turn.
 func TestRacingDeletionsSucceed(t *testing.T) {
+	effort.Long(t)
 	inTopicSite(t, 1, func(t *testing.T, x *topicSite) {
 		x.start().Stop()
 		ctx, rival := t.Context(), x.command()

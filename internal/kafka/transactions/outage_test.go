@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
@@ -77,6 +78,7 @@ func TestLeaseCountsForAWriterThatMakesNoReport(t *testing.T) {
 }
 
 func TestTimeoutWaitsUntilANewOwnerListens(t *testing.T) {
+	effort.Long(t)
 	withTwoWriters(t, func(w *world, c, leader *writer, _, other segment.Shard) {
 		p := c.init("a")
 		w.Must(c.AddOffsets(w.T.Context(), p, groupIn(other)))

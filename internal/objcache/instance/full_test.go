@@ -6,11 +6,13 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/objstore"
 )
 
 // On a disk with less room than the bound, new blocks take the place of old ones.
 func TestSmallDisk(t *testing.T) {
+	effort.Long(t)
 	const disk = 40 * mib
 	x := newRig(t, Config{Bytes: 64 * mib})
 	x.cache.write = func(path string, header, content []byte) error {

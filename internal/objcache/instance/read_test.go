@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/objstore"
 )
@@ -211,6 +212,7 @@ func TestUnwritableDirectory(t *testing.T) {
 
 // The bound holds while readers fill and files go.
 func TestBytesStayWithinTheBound(t *testing.T) {
+	effort.Long(t)
 	x := newRig(t, Config{})
 	keys := []string{"seg/a", "seg/b", "seg/c", "seg/d", "seg/e"}
 	for _, k := range keys {
@@ -309,6 +311,7 @@ func TestMaxAge(t *testing.T) {
 // Every byte of a file counts: whatever is changed, cut, added or moved, readers get
 // the store's bytes and the file goes.
 func TestPoisonedFiles(t *testing.T) {
+	effort.Long(t)
 	body := 3*mib + 77
 	for name, spoil := range map[string]func(x *rig, path string, b []byte){
 		"magic":       flip(0),

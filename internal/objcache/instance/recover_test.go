@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -62,6 +63,7 @@ func TestRebootEmpties(t *testing.T) {
 }
 
 func TestRestartWithLess(t *testing.T) {
+	effort.Long(t)
 	x := newRig(t, Config{Bytes: 2 * LeastBytes})
 	x.put("seg/a", 70*mib)
 	x.same("seg/a", objstore.Whole)

@@ -192,6 +192,7 @@ func TestLossOfSettled(t *testing.T) {
 // TestLossOfChunksApart: two buckets that have a different half of an object each have all
 // of it together, as readers see it.
 func TestLossOfChunksApart(t *testing.T) {
+	effort.Long(t)
 	x, object, _ := settledTier(t, nil)
 	mem := memstore.New(memstore.Options{Clock: x.Clock.Now})
 	second, err := objstore.New(mem, objstore.Config{})
@@ -258,6 +259,7 @@ func TestLossUnproven(t *testing.T) {
 
 // TestLossChanged: what was proven is what is given up.
 func TestLossChanged(t *testing.T) {
+	effort.Long(t)
 	x, object, _ := settledTier(t, nil)
 	x.Delete(object)
 	isLost(t, x, object, 18, 0)

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memstore"
 	"github.com/strandline/strandline/internal/harness/tiertest"
 	"github.com/strandline/strandline/internal/recovery/check"
@@ -111,6 +112,7 @@ func damagedIn(t *testing.T, r *check.Report, want check.DamageItem) {
 
 // TestUnreadableChunk: damage in the chunks beside it is found.
 func TestUnreadableChunk(t *testing.T) {
+	effort.Long(t)
 	c, wrap := cut()
 	x, object, _ := settledTier(t, wrap)
 	chunks := chunksOf(t, x.Mem.Dump()[object])
@@ -157,6 +159,7 @@ func TestUnreadableSlot(t *testing.T) {
 
 // TestExplainUnreadable: of an object or a chunk that cannot be read the rest is told.
 func TestExplainUnreadable(t *testing.T) {
+	effort.Long(t)
 	c, wrap := cut()
 	x, object, _ := settledTier(t, wrap)
 	size := int64(len(x.Mem.Dump()[object]))
@@ -193,6 +196,7 @@ func TestExplainUnreadable(t *testing.T) {
 // TestUnreadableLoss: without an operator's word a read that was cut short proves nothing;
 // with it, only if every look ends so and the bucket answers.
 func TestUnreadableLoss(t *testing.T) {
+	effort.Long(t)
 	c, wrap := cut()
 	x, object, _ := settledTier(t, wrap)
 	prove := func() (*check.Loss, error) {
@@ -247,6 +251,7 @@ func TestUnreadableBucket(t *testing.T) {
 // TestLossOfAFaultyObject: a store that answers for an object with a fault may have its bytes, so
 // no word gives them up; the refusal says what to do, if it is this object and not the store.
 func TestLossOfAFaultyObject(t *testing.T) {
+	effort.Long(t)
 	c, wrap := cut()
 	x, object, _ := settledTier(t, wrap)
 	x.Put(segment.StampKey(), []byte("{}"))

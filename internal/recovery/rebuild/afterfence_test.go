@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/segment"
 )
@@ -33,6 +34,7 @@ func (s *site) expectAdviceToRebuild(key string) {
 
 // The first rebuild cannot tell that slots are lost, and puts its fence at the first of them.
 func TestSlotAfterTheFenceIsRecovered(t *testing.T) {
+	effort.Long(t)
 	for name, meanwhile := range map[string]func(s *site){
 		"at once":         func(*site) {},
 		"after appends":   func(s *site) { s.slot("c") },
@@ -121,6 +123,7 @@ func TestPackAndSlotAfterTheFence(t *testing.T) {
 }
 
 func TestRebuildNamesEveryStreamWithReturnedRows(t *testing.T) {
+	effort.Long(t)
 	onSite(t, func(s *site) {
 		var names []string
 		for i := range 600 {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/auditor"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/recovery/journal"
@@ -32,6 +33,7 @@ func (s *site) drainDespiteDamage() {
 func (s *site) hasSlot(key string) bool { return slices.Contains(s.keys(segment.SegPrefix), key) }
 
 func TestRebuildFindsAKeptSlot(t *testing.T) {
+	effort.Long(t)
 	for name, damage := range map[string]func(s *site, key string){
 		"missing":   func(s *site, key string) { s.delete(key) },
 		"truncated": func(s *site, key string) { s.put(key, s.get(key)[:10]) },

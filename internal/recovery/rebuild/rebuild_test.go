@@ -297,6 +297,7 @@ func TestTokensBeforeLostSlotsAndAFence(t *testing.T) {
 }
 
 func TestKilledAtEveryRequest(t *testing.T) {
+	effort.Long(t)
 	opts := faultstore.SweepOptions{Forms: []faultstore.Form{faultstore.FormCrash, faultstore.FormCrashAfter}}
 	faultstore.Sweep(t, opts, func(t *testing.T, f *faultstore.Injector) {
 		onSite(t, func(s *site) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
 	"github.com/strandline/strandline/segment"
 )
@@ -27,6 +28,7 @@ func (s *site) putRechunked(random *rand.Rand, rows []row, revision uint32) {
 // A merge can move chunk boundaries, so a rebuild may alternate between its output and inputs that are
 // not yet deleted. After a trim, no count shows that the seqs between those chunks are another stream's.
 func TestCopiesWithDifferentChunks(t *testing.T) {
+	effort.Long(t)
 	const rows = 12
 	for seed := range uint64(24) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/auditor"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
@@ -50,6 +51,7 @@ func (s *site) recoversFully() {
 }
 
 func TestLastSlotPutBack(t *testing.T) {
+	effort.Long(t)
 	for damage, truncate := range map[string]bool{"before the fence": true, "over the fence": false} {
 		for name, meanwhile := range map[string]func(s *site, restore func()){
 			"at once":        func(*site, func()) {},

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/kafka/importer"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 )
@@ -54,6 +55,7 @@ func offsetAt(name string, partition int32, at int64) kadm.Offsets {
 }
 
 func TestDeletedTopicReturns(t *testing.T) {
+	effort.Long(t)
 	s := newSite(t)
 	s.createTopic("orders", 3)
 	s.createTopic("copy", 1) // the snapshot's own topic of the new name must not interfere

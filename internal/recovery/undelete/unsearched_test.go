@@ -4,11 +4,13 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/kafka/importer"
 	"github.com/strandline/strandline/segment"
 )
 
 func TestRowsThatAnErasureCouldNotSearchAreRefused(t *testing.T) {
+	effort.Long(t)
 	s := newSite(t)
 	ann, bob := segment.Row{Time: 1, Payload: []byte("ann")}, segment.Row{Time: 1, Payload: []byte("bob")}
 	for _, name := range []string{"log/before", "log/after", "other"} {

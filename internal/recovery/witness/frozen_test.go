@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/localtier"
@@ -23,6 +24,7 @@ func (s *site) standby() (*memory.Catalog, catalog.Catalog) {
 }
 
 func TestReaderNoticesAPausedStandby(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	for _, slots := range []int{1, 3} {
 		for _, poll := range []time.Duration{time.Second, time.Hour} {

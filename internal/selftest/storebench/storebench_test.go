@@ -265,6 +265,7 @@ func (r *refusing) Put(ctx context.Context, key string, body io.ReadSeeker, size
 
 // TestTooLong: a run ends before a doctor takes its keys for leftovers, and says what to do.
 func TestTooLong(t *testing.T) {
+	effort.Long(t)
 	s := storeOn(t, memstore.New(memstore.Options{}))
 	_, err := Run(context.Background(), s, Options{Only: regexp.MustCompile("put 8 MiB x1$"), Rounds: 100_000, limit: time.Second})
 	if !errors.Is(err, errLong) {

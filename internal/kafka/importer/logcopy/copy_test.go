@@ -21,6 +21,7 @@ import (
 )
 
 func TestShapesOfPartitions(t *testing.T) {
+	effort.Long(t)
 	shapes := map[string]func(*fakeLog){
 		"empty":       func(*fakeLog) {},
 		"all-trimmed": func(l *fakeLog) { l.start, l.end = 1<<40, 1<<40 },
@@ -155,6 +156,7 @@ func TestOnePartitionIsPipelinedWithinTheBudget(t *testing.T) {
 }
 
 func TestPartitionsShareRequests(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	f := newFixture(t)
 	f.tuning = defaultTuning()

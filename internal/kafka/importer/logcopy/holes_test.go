@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/kafka/stored/importwire"
 )
 
@@ -76,6 +77,7 @@ func TestFinishDoesNotReadCheckedHolesAgain(t *testing.T) {
 }
 
 func TestVerifyListsEveryDifference(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	f := newFixture(t)
 	f.tuning.keys = 2

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 )
 
@@ -95,6 +96,7 @@ func TestAGapInTheTargetStopsOnlyItsTopic(t *testing.T) {
 }
 
 func TestAMissedTombstoneStopsEveryRun(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	f := newFixture(t)
 	f.tuning.keys = 8
