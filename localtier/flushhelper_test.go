@@ -1,6 +1,7 @@
 package localtier
 
 import (
+	"runtime"
 	"testing"
 
 	"golang.org/x/sync/semaphore"
@@ -50,5 +51,12 @@ func TestLargeSlotsTakeTurnsWhileTheirShardKeepsUp(t *testing.T) {
 			t.Errorf("%+v: the core is free: %t", log, free)
 		}
 		done()
+	}
+}
+
+func TestALargeSlotGetsItsTurnOnOneCore(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	if budget := newUploadBudget(1); !budget.helpers.TryAcquire(1) || !budget.encoders.TryAcquire(1) {
+		t.Error("its upload would wait forever")
 	}
 }

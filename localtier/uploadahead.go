@@ -46,12 +46,13 @@ type uploadBudget struct {
 }
 
 func newUploadBudget(publishing int) uploadBudget {
+	halfOfCores := int64(max(1, runtime.GOMAXPROCS(0)/2))
 	return uploadBudget{
 		queuedFrom: minQueuedEncode,
 		small:      semaphore.NewWeighted(smallBudget),
 		large:      semaphore.NewWeighted(int64(min(publishing, 1<<20)) * publishingUnit),
-		helpers:    semaphore.NewWeighted(int64(runtime.GOMAXPROCS(0) / 2)),
-		encoders:   semaphore.NewWeighted(int64(max(1, runtime.GOMAXPROCS(0)/2))),
+		helpers:    semaphore.NewWeighted(halfOfCores),
+		encoders:   semaphore.NewWeighted(halfOfCores),
 	}
 }
 
