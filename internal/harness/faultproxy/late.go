@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 )
 
 // ApplyLate takes the request, gives the client a reset, and sends the request
@@ -71,6 +72,7 @@ type BlackHole struct {
 	once     sync.Once
 	released chan struct{}
 	fell     chan struct{}
+	left     atomic.Int32 // requests whose client has left the hole
 }
 
 // NewBlackHole makes one. applied: the request is applied at once, and only its answer
@@ -112,6 +114,7 @@ func (f *BlackHole) strike(x *exchange) {
 	default:
 	}
 	if !x.await(f.released) {
+		f.left.Add(1)
 		x.sever()
 		return
 	}

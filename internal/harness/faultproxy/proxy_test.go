@@ -293,6 +293,7 @@ func TestSilence(t *testing.T) {
 		if err := hole.Await(t.Context()); err != nil {
 			t.Fatal(err)
 		}
+		until(t, func() bool { return hole.left.Load() == 1 })
 		hole.Release()
 		if err := <-answers; err != nil {
 			t.Errorf("released: %v", err)
