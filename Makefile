@@ -36,7 +36,7 @@ RACE = GORACE='$(RACE_OPTIONS)' $(GOTEST) $(RACE_FLAGS) -skip '$(NO_RACE_TESTS)'
 RACE_SHORT_PKGS = ./localtier/... ./internal/broker ./internal/kafka ./internal/kafka/groups/... ./internal/kafka/transactions \
 	./internal/kafka/stored/partitions ./internal/httpapi ./internal/otlp ./internal/streams/... ./internal/mirror/... ./internal/assign \
 	./internal/server/access ./internal/server/memlimit ./internal/objcache/... ./internal/base/... ./coldload ./objstore ./client .
-LARGE_TESTS = DownloadedBytes PowerCutSeeds GroupWritePagesInAnyOrder
+LARGE_TESTS = GroupWritePagesInAnyOrder
 
 .PHONY: help build image release tools test test-long test-cluster test-disk test-part test-postgres test-packages test-rest test-sim test-sim-long checks release-check compile race race-compile race-short
 .PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-kafka bench-gameday bench-check manifests deploy-check kafka-check verifycopy-check demo sim soak soak-real e2e clean

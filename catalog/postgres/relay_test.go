@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // relay is a TCP proxy that does not pool.
@@ -26,7 +28,7 @@ func (r *relay) silence() { r.silentTo.Store(r.accepted.Load()) }
 func newRelay(t *testing.T, dsn string) *relay {
 	t.Helper()
 	u := must(url.Parse(dsn))
-	listener, upstream := must(net.Listen("tcp", "127.0.0.1:0")), u.Host
+	listener, upstream := testport.Listen(t), u.Host
 	u.Host = listener.Addr().String()
 	r := &relay{dsn: u.String()}
 	var running sync.WaitGroup

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/harness/pgserver"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
@@ -36,7 +37,7 @@ func TestStatusReportsLostCommitsAndGaps(t *testing.T) {
 	run := func(args string) result { return cli(t, "", d.args(strings.Fields(args)...)...) }
 	run("topology set --shards 2").want(t, exitOK)
 	run("min-ack shared --yes").want(t, exitOK)
-	w := start(t, with(d.writerArgs(t.TempDir()), "--shards", "auto", "--kafka", freeAddress(t))...)
+	w := start(t, with(d.writerArgs(t.TempDir()), "--shards", "auto", "--kafka", testport.Address(t))...)
 	waitForShards(t, w.url, 2)
 	cli(t, "", "topics", "create", "orders", "--server", w.url).want(t, exitOK)
 	run("status --json").want(t, exitOK, `"met": true`)

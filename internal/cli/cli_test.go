@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/strandline/strandline/internal/bulk"
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // result of one command line.
@@ -89,12 +90,24 @@ func startUp(t testing.TB, dir string, args ...string) *running {
 // start runs an owner's command on a free port until stopped.
 func start(t testing.TB, args ...string) *running {
 	t.Helper()
-	return serve(t, append(slices.Clone(args), "--http", freeAddress(t))...)
+	return serve(t, append(slices.Clone(args), "--http", testport.Address(t))...)
+}
+
+// withReservedPort replaces an HTTP port that the system would assign, because the catalog keeps the address of a stopped writer.
+func withReservedPort(t testing.TB, args []string) []string {
+	args = slices.Clone(args)
+	for i := 1; i < len(args); i++ {
+		if args[i-1] == "--http" && args[i] == "127.0.0.1:0" {
+			args[i] = testport.Address(t)
+		}
+	}
+	return args
 }
 
 // serve runs a command that says where it listens, until stopped.
 func serve(t testing.TB, args ...string) *running {
 	t.Helper()
+	args = withReservedPort(t, args)
 	ctx, cancel := context.WithCancel(context.Background())
 	r := &running{stop: cancel, done: make(chan int, 1), errs: &lockedBuffer{}}
 	pr, pw := io.Pipe()

@@ -16,6 +16,7 @@ import (
 
 	processes "github.com/strandline/strandline/internal/harness/child"
 	"github.com/strandline/strandline/internal/harness/pgserver"
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // composeProject runs the services of docker-compose.yml as processes. Each has a loopback address
@@ -154,8 +155,8 @@ func TestComposeServices(t *testing.T) {
 	t.Parallel()
 	nginx := installed(t, "nginx")
 	p := &composeProject{binary: buildBinary(t), dir: t.TempDir(), catalog: pgserver.NewDatabase(t)}
-	_, p.port, _ = strings.Cut(freeAddress(t), ":")
-	_, p.kafkaPort, _ = strings.Cut(freeAddress(t), ":")
+	_, p.port, _ = strings.Cut(testport.Address(t), ":")
+	_, p.kafkaPort, _ = strings.Cut(testport.Address(t), ":")
 	if err := yaml.Unmarshal([]byte(repositoryFile(t, "docker-compose.yml")), p); err != nil {
 		t.Fatal(err)
 	}

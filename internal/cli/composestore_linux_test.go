@@ -11,6 +11,7 @@ import (
 
 	processes "github.com/strandline/strandline/internal/harness/child"
 	"github.com/strandline/strandline/internal/harness/realstore"
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // composeStore runs the services of docker-compose.yml that are built from tools/seaweedfs.
@@ -34,7 +35,7 @@ func (s *composeStore) command(service string, env ...string) *exec.Cmd {
 
 func newComposeStore(t *testing.T) *composeStore {
 	t.Helper()
-	s := &composeStore{dir: t.TempDir(), s3: freeAddress(t), filer: freeAddress(t)}
+	s := &composeStore{dir: t.TempDir(), s3: testport.Address(t), filer: testport.Address(t)}
 	if err := yaml.Unmarshal([]byte(repositoryFile(t, "docker-compose.yml")), &s.project); err != nil {
 		t.Fatal(err)
 	}

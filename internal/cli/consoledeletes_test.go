@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/catalog/sqlite"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/harness/browsertest"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/internal/streams/erasure"
@@ -39,7 +40,7 @@ func TestConsoleShowsDeletes(t *testing.T) {
 		notLate   = `!/overdue|--purge|Due for removal/i.test(document.body.innerText)`
 	)
 	tab := browsertest.Start(t)
-	dir, kafka := t.TempDir(), freeAddress(t)
+	dir, kafka := t.TempDir(), testport.Address(t)
 	up := startUp(t, dir, "--shards", "1", "--kafka", kafka, "--gc-max-age", "72h", "--auditor-read-grace", "20m")
 	run := func(line string) { cli(t, "", with(strings.Fields(line), "--server", up.url)...).want(t, exitOK) }
 	run("topics create orders --partitions 1")

@@ -13,6 +13,7 @@ import (
 	saslplain "github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/strandline/strandline/internal/harness/browsertest"
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // listedUsers is a server with tokens, and its superuser's Kafka client.
@@ -25,7 +26,7 @@ type listedUsers struct {
 func startListedUsers(t *testing.T) listedUsers {
 	t.Helper()
 	keys := newKeyring(t, "root append,read,admin", "viewer view", "operator read,admin")
-	address := freeAddress(t)
+	address := testport.Address(t)
 	up := startUp(t, t.TempDir(), "--shards", "1", "--token-file", keys.file, "--kafka", address)
 	admin, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.SASL(saslplain.Auth{User: "root", Pass: keys.tokens["root"]}.AsMechanism()))
 	stopOnError(t, err)

@@ -2,16 +2,16 @@ package cli
 
 import (
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/node"
 )
 
 func TestCatalogCommandsWithOnlyAServerSet(t *testing.T) {
-	server := httptest.NewServer(http.NotFoundHandler())
+	server := testport.NewServer(t, http.NotFoundHandler())
 	defer server.Close()
 	t.Chdir(t.TempDir())
 	t.Setenv("STRANDLINE_SERVER", server.URL)

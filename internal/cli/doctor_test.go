@@ -20,6 +20,7 @@ import (
 
 	"github.com/strandline/strandline/internal/bucket/doctor"
 	"github.com/strandline/strandline/internal/harness/realstore"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/objstore/fsstore"
@@ -77,7 +78,7 @@ func files(t *testing.T, dir string) []string {
 
 func TestDoctorUnreachable(t *testing.T) {
 	t.Parallel()
-	host := freeAddress(t)
+	host := testport.Address(t)
 	cli(t, "", "doctor", "--store", "standard=minio://"+host+"/bucket?tls=false").want(t, exitUnavailable)
 	cli(t, "", "doctor", "--store", "standard").want(t, exitUsage, "CLASS=URL")
 	// Beside a bucket that is fit, before it and after it.

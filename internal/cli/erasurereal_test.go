@@ -34,6 +34,7 @@ import (
 	proc "github.com/strandline/strandline/internal/harness/child"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/harness/realstore"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -84,7 +85,7 @@ func erasureCodecs() map[string]kgo.CompressionCodec {
 
 func newErasureSite(t *testing.T) *erasureSite {
 	server := realstore.Minio(t)
-	x := &erasureSite{t: t, dsn: pgserver.NewDatabase(t), disks: t.TempDir(), buckets: []string{server.NewBucket(t), server.NewBucket(t)}, kafka: freeAddress(t)}
+	x := &erasureSite{t: t, dsn: pgserver.NewDatabase(t), disks: t.TempDir(), buckets: []string{server.NewBucket(t), server.NewBucket(t)}, kafka: testport.Address(t)}
 	var err error
 	x.objects, err = minio.New(server.Endpoint, &minio.Options{Creds: credentials.NewStaticV4(server.AccessKey, server.SecretKey, "")})
 	stopOnError(t, err)
@@ -288,7 +289,7 @@ func TestErasureLeavesNoCopyOnRealServers(t *testing.T) {
 	t.Parallel()
 	x := newErasureSite(t)
 	x.writer = startWriter(t, x.tier, filepath.Join(x.disks, "a"), "--kafka", x.kafka, "--segment-age", "2s")
-	otherArgs := with([]string{"writer", "--dir", filepath.Join(x.disks, "b"), "--http", freeAddress(t), "--kafka", freeAddress(t), "--segment-age", "2s"}, x.tier...)
+	otherArgs := with([]string{"writer", "--dir", filepath.Join(x.disks, "b"), "--http", testport.Address(t), "--kafka", testport.Address(t), "--segment-age", "2s"}, x.tier...)
 	other := startProcess(t, buildBinary(t), otherArgs...)
 	x.reader = start(t, with([]string{"reader"}, x.tier...)...)
 	for topic := range erasureCodecs() {

@@ -5,9 +5,10 @@ import (
 	"context"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // TestAuditorWaitsForItsDeployment: it may be started before the first writer.
@@ -67,7 +68,7 @@ func TestAppendWithoutAnAnswer(t *testing.T) {
 	}
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
-	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	server := testport.NewServer(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if _, err := io.ReadAll(r.Body); err != nil {
 			t.Error(err)
 		}

@@ -14,6 +14,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
+
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // requestForHost sends a request to a test's server, with the headers that a page of another site would have.
@@ -60,7 +62,7 @@ func TestEveryListenerRefusesForeignHosts(t *testing.T) {
 }
 
 func TestAdvertisedNameIsAcceptedOverHTTPAndGRPC(t *testing.T) {
-	port := freeAddress(t)
+	port := testport.Address(t)
 	up := startUp(t, t.TempDir(), "--shards", "1", "--advertise", "http://writer.example:8420", "--otlp-grpc", port)
 	for host, want := range map[string]grpccodes.Code{"writer.example:8420": grpccodes.OK, "other.example": grpccodes.PermissionDenied} {
 		if code, _ := requestForHost(t, http.MethodGet, up.url+"/healthz", host); (code == http.StatusOK) != (want == grpccodes.OK) {

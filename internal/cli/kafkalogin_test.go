@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/strandline/strandline/internal/harness/oidctest"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/harness/tlstest"
 	"github.com/strandline/strandline/internal/server/tlsfiles"
 )
@@ -44,7 +45,7 @@ type loginServer struct {
 
 func startLoginServer(t *testing.T, flags ...string) *loginServer {
 	keys, m := newKeyring(t, "root append,read,admin"), newMutual(t)
-	s := &loginServer{t: t, address: freeAddress(t), mutual: m, superuser: saslplain.Auth{User: "any", Pass: keys.tokens["root"]}.AsMechanism()}
+	s := &loginServer{t: t, address: testport.Address(t), mutual: m, superuser: saslplain.Auth{User: "any", Pass: keys.tokens["root"]}.AsMechanism()}
 	s.running = startUp(t, t.TempDir(), with(flags, "--kafka", s.address, "--token-file", keys.file,
 		"--tls-cert", m.cert, "--tls-key", m.key, "--kafka-principal-rules", "RULE:^CN=(.*)$/$1/L")...)
 	return s

@@ -88,7 +88,7 @@ func startChild(t *testing.T, binary, dir string, args ...string) *child {
 func startProcess(t *testing.T, binary string, args ...string) *child {
 	t.Helper()
 	c := &child{log: &bytes.Buffer{}}
-	c.cmd = exec.Command(binary, args...)
+	c.cmd = exec.Command(binary, withReservedPort(t, args)...)
 	c.cmd.Stderr = c.log
 	out, err := c.cmd.StdoutPipe()
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/segment"
 )
@@ -46,7 +47,7 @@ func teamStream(prefix string, shard segment.Shard) string {
 func TestLimitedTokenThroughTwoWriters(t *testing.T) {
 	t.Parallel()
 	k := newKeyring(t, "root append,read,admin", "team append,read,admin --streams team/ --cursors app --expires 1d", "dashboard view")
-	tier, dir, port := shared(t), t.TempDir(), freeAddress(t)
+	tier, dir, port := shared(t), t.TempDir(), testport.Address(t)
 	common := []string{"--token-file", k.file, "--otlp-deduplicate"}
 	near := startWriter(t, tier, filepath.Join(dir, "a"), with(common, "--shards", "0-1", "--token-from", k.from("root"), "--otlp-grpc", port)...)
 	far := startWriter(t, tier, filepath.Join(dir, "b"), with(common, "--shards", "2-3")...)

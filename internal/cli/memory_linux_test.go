@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline/strandline/client"
 	processes "github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -32,7 +33,7 @@ func BenchmarkPeakMemory(b *testing.B) {
 }
 
 func measurePeakMemory(b *testing.B, binary, limit string) error {
-	address, err := processes.ReserveAddress()
+	address, err := testport.ReserveAddress()
 	if err != nil {
 		return err
 	}

@@ -25,6 +25,7 @@ import (
 	callers "github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/realstore"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -67,7 +68,7 @@ func newRelay(t *testing.T) *relay {
 	t.Helper()
 	dir := t.TempDir()
 	r := &relay{
-		HTTPIn: freeAddress(t), GRPCIn: freeAddress(t), HTTP: freeAddress(t), GRPC: freeAddress(t),
+		HTTPIn: testport.Address(t), GRPCIn: testport.Address(t), HTTP: testport.Address(t), GRPC: testport.Address(t),
 		Dir: filepath.Join(dir, "queue"), config: filepath.Join(dir, "config.yaml"), log: &lockedBuffer{},
 	}
 	var text bytes.Buffer
@@ -322,7 +323,7 @@ func TestOTLPUsage(t *testing.T) {
 	} {
 		cli(t, "", append([]string{"up", "--dir", dir}, args...)...).want(t, exitUsage, text)
 	}
-	taken := freeAddress(t)
+	taken := testport.Address(t)
 	up := startUp(t, dir, "--otlp-grpc", taken)
 	defer up.end(t)
 	cli(t, "", "up", "--dir", t.TempDir(), "--http", "127.0.0.1:0", "--otlp-grpc", taken).want(t, exitFailed, "use another --otlp-grpc")

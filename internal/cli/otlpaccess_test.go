@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -41,7 +42,7 @@ func TestOTLPAccess(t *testing.T) {
 		return path
 	}
 	tokens, from := put("tokens", strings.Join([]string{one, two, three}, "\n")), put("peer", peer)
-	tier, port := shared(t), freeAddress(t)
+	tier, port := shared(t), testport.Address(t)
 	a := startWriter(t, tier, filepath.Join(dir, "a"), "--shards", "0-1", "--token-file", tokens, "--token-from", from, "--otlp-grpc", port)
 	startWriter(t, tier, filepath.Join(dir, "b"), "--shards", "2-3", "--token-file", tokens)
 

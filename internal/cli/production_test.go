@@ -26,6 +26,7 @@ import (
 	processes "github.com/strandline/strandline/internal/harness/child"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/harness/realstore"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/harness/tlstest"
 	"github.com/strandline/strandline/internal/kafka/kafkaclient"
 	"github.com/strandline/strandline/segment"
@@ -170,7 +171,7 @@ func (g *productionGuide) writeSettings() {
 		putFile(t, filepath.Join(g.dir, name), contentOf(t, source))
 	}
 	// Nothing listens at the address in the settings. Each server gets its own instead of a machine.
-	g.places = append(g.places, "/etc/strandline", g.dir, "0.0.0.0:8420", freeAddress(t))
+	g.places = append(g.places, "/etc/strandline", g.dir, "0.0.0.0:8420", testport.Address(t))
 	g.env = append(g.env, "HOME="+g.dir, "PATH="+filepath.Dir(buildBinary(t))+":"+os.Getenv("PATH"))
 	config := putFile(t, filepath.Join(g.dir, "strandline.yaml"), g.block("catalog:"))
 	g.run(g.block("token new"))
@@ -180,7 +181,7 @@ func (g *productionGuide) writeSettings() {
 // startServers returns the writers' URLs.
 func (g *productionGuide) startServers() string {
 	serve := func(name, block string, env ...string) string {
-		address := freeAddress(g.t)
+		address := testport.Address(g.t)
 		p := g.start(block, append(env, "STRANDLINE_HTTP="+address)...)
 		eventually(g.t, name+" is ready", func() bool {
 			return p.Ended() || cli(g.t, "", "ready", "--config", filepath.Join(g.dir, "strandline.yaml"), "--server", "https://"+address).code == exitOK
@@ -196,7 +197,7 @@ func (g *productionGuide) startServers() string {
 	names := []string{"writer-0", "writer-1", "writer-2"}
 	urls := make([]string, len(names))
 	for i, name := range names {
-		kafka := freeAddress(g.t)
+		kafka := testport.Address(g.t)
 		g.places = append(g.places, name+":9092", kafka)
 		urls[i] = serve(name, writer, "STRANDLINE_DIR="+g.t.TempDir(), "STRANDLINE_KAFKA="+kafka)
 	}

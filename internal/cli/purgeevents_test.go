@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/streams/erasure"
 )
 
@@ -38,7 +39,7 @@ func TestPurgeOfAPrefixWithoutStreamsErasesEvents(t *testing.T) {
 
 func TestPurgeOfATopicIsListedWithItsReceipt(t *testing.T) {
 	t.Parallel()
-	up := startUp(t, t.TempDir(), "--shards", "1", "--kafka", freeAddress(t))
+	up := startUp(t, t.TempDir(), "--shards", "1", "--kafka", testport.Address(t))
 	run := func(line string) result { return cli(t, "", with(strings.Fields(line), "--server", up.url)...) }
 	run("topics create secret").want(t, exitOK)
 	run("topics delete secret --purge --yes --reference T-1").want(t, exitOK)

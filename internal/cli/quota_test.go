@@ -18,6 +18,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 func TestTokenQuotaFlags(t *testing.T) {
@@ -43,7 +45,7 @@ type quotaSite struct {
 }
 
 func newQuotaSite(t *testing.T, tokens ...string) *quotaSite {
-	s := &quotaSite{t: t, keys: newKeyring(t, append(tokens, "root append,read,admin")...), near: teamStream("n", 0), far: teamStream("f", 3), grpc: freeAddress(t)}
+	s := &quotaSite{t: t, keys: newKeyring(t, append(tokens, "root append,read,admin")...), near: teamStream("n", 0), far: teamStream("f", 3), grpc: testport.Address(t)}
 	tier, dir := shared(t), t.TempDir()
 	s.urls[0] = startWriter(t, tier, filepath.Join(dir, "a"), "--token-file", s.keys.file, "--shards", "0-1", "--token-from", s.keys.from("root"), "--otlp-grpc", s.grpc).url
 	s.urls[1] = startWriter(t, tier, filepath.Join(dir, "b"), "--token-file", s.keys.file, "--shards", "2-3").url

@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	processes "github.com/strandline/strandline/internal/harness/child"
 	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/harness/realstore"
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // docs/internals/testing.md describes the marker syntax.
@@ -147,7 +147,7 @@ func runScenario(t *testing.T, script string) {
 	addresses := map[string]string{}
 	relocate := func(address string) string {
 		if addresses[address] == "" {
-			addresses[address] = freeAddress(t)
+			addresses[address] = testport.Address(t)
 		}
 		return addresses[address]
 	}
@@ -233,16 +233,6 @@ func installed(t *testing.T, program string) string {
 	}
 	t.Skip("needs " + program)
 	return ""
-}
-
-// freeAddress is a loopback address that nobody has.
-func freeAddress(t testing.TB) string {
-	t.Helper()
-	address, err := processes.ReserveAddress()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return address.String()
 }
 
 // lastDistinctLines shortens a script's trace, which is mostly polling loops.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/harness/browsertest"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/recovery/journal"
 )
 
@@ -43,7 +44,7 @@ func TestPurgeOfADeletedStreamPrintsItsDeadlineAndNoCount(t *testing.T) {
 func TestReceiptsOfPurges(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	up := startUp(t, dir, "--shards", "2", "--kafka", freeAddress(t))
+	up := startUp(t, dir, "--shards", "2", "--kafka", testport.Address(t))
 	defer up.end(t)
 	for name, where := range map[string][]string{"direct": {"--dir", dir}, "served": {"--server", up.url}} {
 		run := func(args string) result { return cli(t, "", with(strings.Fields(args), where...)...) }

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -39,7 +40,7 @@ func writeBackups(t *testing.T, path, engine string) {
 	w.keepDamagedSlot()
 
 	// No auditor runs from here on, so no checkpoint of the journal has these changes.
-	w.start(1, "--kafka", freeAddress(t))
+	w.start(1, "--kafka", testport.Address(t))
 	w.served("topics", "create", protectedTopic, "--partitions", "1", "--set", "deletion.protection=true")
 	w.appendToSeveral()
 	w.recordEvents("retention-rule", "delete", "topic-create")

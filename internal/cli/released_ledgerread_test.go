@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // ledgerServer is this version's writer on the data set of writeLedger or writeMigration.
@@ -26,7 +28,7 @@ type ledgerServer struct {
 
 func (d *dataSet) startLedgerServer(t *testing.T, disk string, flags ...string) ledgerServer {
 	t.Helper()
-	address := freeAddress(t)
+	address := testport.Address(t)
 	return ledgerServer{start(t, slices.Concat(d.writerArgs(disk), flags, []string{"--kafka", address})...), t, d.Ledger, []string{address}}
 }
 

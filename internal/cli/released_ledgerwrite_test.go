@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 )
 
@@ -25,7 +26,7 @@ type ledgerWriter struct {
 // are each stored three times: compacted, in a slot, and on PostgreSQL only in the mirror. An open
 // transaction and a plain record follow. There is also a cleaned topic, and a group with paged offsets.
 func writeLedger(t *testing.T, path, engine string) {
-	w := ledgerWriter{&dataSetWriter{dataSet: newDataSet(t, engine), t: t}, []string{freeAddress(t)}}
+	w := ledgerWriter{&dataSetWriter{dataSet: newDataSet(t, engine), t: t}, []string{testport.Address(t)}}
 	w.Ledger = &recordedLedger{}
 	w.direct("topology", "set", "--shards", "2")
 	w.direct("grace", "--read-grace", "1s", "--orphan-grace", expiresWithin.String())

@@ -23,6 +23,7 @@ import (
 	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/faultstore"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/stranded"
@@ -244,7 +245,7 @@ func TestRollingUpgradeOfAnOldDeployment(t *testing.T) {
 		t.Run(engine, func(t *testing.T) {
 			t.Parallel()
 			d := openRelease(t, firstWithTopics, engine)
-			w := startProcess(t, released, with(d.writerArgs(filepath.Join(d.dir, "writer")), "--shards", "auto", "--http", freeAddress(t))...)
+			w := startProcess(t, released, with(d.writerArgs(filepath.Join(d.dir, "writer")), "--shards", "auto", "--http", testport.Address(t))...)
 			waitForShards(t, w.url, 2)
 			d.checkLevel(t, firstWithBackups)
 			keyed := recordedCall{Method: "POST", Path: "/v1/rows?ack=shared", Header: http.Header{"Idempotency-Key": {"once"}}}

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -51,7 +52,7 @@ func writeMigration(t *testing.T, path, engine string) {
 }
 
 func startSingleShard(t *testing.T, d *dataSet, settings ...func(*dataSetWriter)) ledgerWriter {
-	w := ledgerWriter{&dataSetWriter{dataSet: d, t: t}, []string{freeAddress(t)}}
+	w := ledgerWriter{&dataSetWriter{dataSet: d, t: t}, []string{testport.Address(t)}}
 	w.direct("topology", "set", "--shards", "1")
 	w.direct("grace", "--read-grace", "1s", "--orphan-grace", expiresWithin.String())
 	for _, set := range settings {

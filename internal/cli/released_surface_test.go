@@ -23,6 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/server/telemetry"
 )
@@ -213,7 +214,7 @@ func (s *surface) addHTTP(t *testing.T) {
 // addKafka lists the requests and versions that a running listener advertises.
 func (s *surface) addKafka(t *testing.T) {
 	t.Helper()
-	address := freeAddress(t)
+	address := testport.Address(t)
 	startUp(t, t.TempDir(), "--kafka", address)
 	c, err := kgo.NewClient(kgo.SeedBrokers(address))
 	stopOnError(t, err)

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/harness/effort"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 )
 
@@ -139,7 +140,7 @@ func (d *dataSet) recoverTopics(t *testing.T) {
 // serveTopics starts a writer, and checks the records below end, the group's offsets and the recorded calls.
 func (d *dataSet) serveTopics(t *testing.T, disk string, end int64, flags ...string) (*running, ordersClient) {
 	t.Helper()
-	address := freeAddress(t)
+	address := testport.Address(t)
 	w := start(t, slices.Concat(d.writerArgs(disk), flags, []string{"--kafka", address})...)
 	waitForShards(t, w.url, 2)
 	replayCalls(t, w.url, d.Topics.Calls)
@@ -181,7 +182,7 @@ func writeTopics(t *testing.T, path, engine string) {
 	if w.mirrors() {
 		w.direct("mirror", "enable", "--yes")
 	}
-	address := freeAddress(t)
+	address := testport.Address(t)
 	w.start(2, "--kafka", address)
 	w.served("topics", "create", ordersTopic, "--partitions", fmt.Sprint(ordersPartitions), "--age", "876000h")
 	w.served("topics", "create", "dropped")

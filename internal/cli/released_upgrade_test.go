@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/strandline/strandline/internal/harness/effort"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -81,7 +82,7 @@ func startUpgrade(t *testing.T, engine, binary string) *upgrade {
 		runProgram(t, binary, u.args("mirror", "enable", "--yes")...)
 	}
 	for i := range u.writers {
-		u.http[i], u.kafka[i] = freeAddress(t), freeAddress(t)
+		u.http[i], u.kafka[i] = testport.Address(t), testport.Address(t)
 		u.launch(i, binary)
 	}
 	runProgram(t, binary, "topics", "create", ordersTopic, "--partitions", fmt.Sprint(ordersPartitions), "--server", u.writers[0].url)

@@ -19,6 +19,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/server/tlsfiles"
 )
 
@@ -27,7 +28,7 @@ func TestRemovedClientCAEndsOpenConnections(t *testing.T) {
 	authority, err := os.ReadFile(m.ca.File)
 	stopOnError(t, err)
 	stopOnError(t, os.WriteFile(clients, authority, 0o600))
-	kafkaPort, grpcPort := freeAddress(t), freeAddress(t)
+	kafkaPort, grpcPort := testport.Address(t), testport.Address(t)
 	up := startUp(t, t.TempDir(), "--shards", "1", "--tls-cert", m.cert, "--tls-key", m.key, "--tls-client-ca", clients, "--kafka", kafkaPort, "--otlp-grpc", grpcPort)
 	cli(t, "one\n", with([]string{"append", "s", "--server", up.url}, m.callingFlags...)...).want(t, exitOK)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

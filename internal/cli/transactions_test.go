@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/strandline/strandline/catalog/sqlite"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/segment"
@@ -70,7 +71,7 @@ func TestTransactionsCommand(t *testing.T) {
 func TestCommandsReadCommittedRecords(t *testing.T) {
 	t.Parallel()
 	const stream = "topics/t/0"
-	dir, address := t.TempDir(), freeAddress(t)
+	dir, address := t.TempDir(), testport.Address(t)
 	up := startUp(t, dir, "--shards", "1", "--kafka", address)
 	run := func(args ...string) result { return cli(t, "", append(args, "--dir", dir)...) }
 	run("topics", "create", "t").want(t, exitOK)

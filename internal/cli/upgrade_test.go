@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/strandline/strandline/internal/catalog/formatlevel"
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 func TestReleasedDataKeepsCompressionAfterTheMigration(t *testing.T) {
@@ -15,7 +16,7 @@ func TestReleasedDataKeepsCompressionAfterTheMigration(t *testing.T) {
 	if level := d.formatLevel(t); level != formatlevel.Release03 {
 		t.Errorf("format level %d after an upgrade that was not confirmed", level)
 	}
-	address := freeAddress(t)
+	address := testport.Address(t)
 	waitForShards(t, start(t, with(d.writerArgs(t.TempDir()), "--steal", "--kafka", address)...).url, 2)
 	c, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.AllowAutoTopicCreation(), kgo.ConsumeTopics("t"))
 	if err != nil {

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // TestStopWithTheCatalogHeld: --shutdown-timeout bounds the way out to its last close, also
@@ -83,14 +85,7 @@ func TestPortIsTakenByAnother(t *testing.T) {
 // TestPortIsOpenedAfterRecovery: the look at the port does not let anybody in early.
 func TestPortIsOpenedAfterRecovery(t *testing.T) {
 	var lc net.ListenConfig
-	l, err := lc.Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	at := l.Addr().String()
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
+	at := testport.Address(t)
 	if err := free(t.Context(), port{"--http", at}); err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +93,8 @@ func TestPortIsOpenedAfterRecovery(t *testing.T) {
 		_ = resp.Body.Close() // the test failed
 		t.Errorf("somebody listens: %s", resp.Status)
 	}
-	if l, err = lc.Listen(t.Context(), "tcp", at); err != nil {
+	l, err := lc.Listen(t.Context(), "tcp", at)
+	if err != nil {
 		t.Fatalf("the look keeps the port: %v", err)
 	}
 	_ = l.Close() // nobody connected

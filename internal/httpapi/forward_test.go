@@ -19,6 +19,7 @@ import (
 	sdk "github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/harness/memory"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
@@ -54,7 +55,7 @@ func newPeerPair(t testing.TB) (a, b *peer) {
 func (s *site) newPeer(shard segment.Shard) *peer {
 	transport := &http.Transport{MaxIdleConnsPerHost: MaxRequests}
 	p := &peer{site: s, remote: &Remote{Transport: transport}}
-	p.Server = httptest.NewServer(p)
+	p.Server = testport.NewServer(s.t, p)
 	p.own(shard)
 	s.t.Cleanup(func() {
 		transport.CloseIdleConnections()

@@ -19,6 +19,7 @@ import (
 	"github.com/strandline/strandline/internal/auditor"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/memstore"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/internal/streams/producerwindow"
@@ -107,10 +108,10 @@ func newSite(t testing.TB, shards uint32) *site {
 	t.Helper()
 	s := newStorage(t, shards)
 	s.plain = serverOf(setup{Reader: s.reader, Catalog: s.cat, Trimmer: s.cat, Epoch: 1, Shards: shards, FollowPoll: sitePoll, Stopping: s.stop})
-	s.other = httptest.NewUnstartedServer(nil)
+	s.other = testport.NewUnstartedServer(t, nil)
 	s.other.Config = NewServer(s.plain.handler(), slog.New(slog.DiscardHandler))
 	s.other.Start()
-	s.owner = httptest.NewUnstartedServer(nil)
+	s.owner = testport.NewUnstartedServer(t, nil)
 	s.owner.Config = NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { (*s.routes.Load()).ServeHTTP(w, r) }), slog.New(slog.DiscardHandler))
 	s.owner.Start()
 	s.open(false)

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/harness/effort"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/harness/tlstest"
 	"github.com/strandline/strandline/internal/kafka/relay"
 	"github.com/strandline/strandline/internal/server/memlimit"
@@ -49,7 +50,7 @@ func (e *hopEnd) ShardOwner(context.Context, segment.Shard) (segment.Epoch, stri
 func newHop(t *testing.T, server, client *tls.Config, edit func(*relay.RouterOptions)) (entry, owner *hopEnd) {
 	entry, owner = &hopEnd{}, &hopEnd{owns: true}
 	for _, e := range []*hopEnd{entry, owner} {
-		web := httptest.NewUnstartedServer(nil)
+		web := testport.NewUnstartedServer(t, nil)
 		e.url = "http://" + web.Listener.Addr().String()
 		if server != nil {
 			e.url, web.Listener = "https://"+web.Listener.Addr().String(), tls.NewListener(web.Listener, server)
@@ -77,7 +78,7 @@ func (e *hopEnd) start(t *testing.T, o testOptions) {
 
 // shardPort returns something to dial and to stop. Its clients appear to be on another host.
 func (e *hopEnd) shardPort(t *testing.T) *testServer {
-	l := must(net.Listen("tcp", "127.0.0.1:0"))
+	l := testport.Listen(t)
 	ctx, stop := context.WithCancel(t.Context())
 	var serving sync.WaitGroup
 	t.Cleanup(serving.Wait)

@@ -1,15 +1,16 @@
 package kafka
 
 import (
-	"net"
 	"sync"
 	"testing"
+
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 func TestListenersShareTheConnectionLimit(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testOptions{Options: Options{MaxConnections: 1}})
-	l := must(net.Listen("tcp", "127.0.0.1:0"))
+	l := testport.Listen(t)
 	var serving sync.WaitGroup
 	t.Cleanup(serving.Wait)
 	serving.Go(func() { must(0, s.ServeExternal(t.Context(), l, patience)) })

@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memstore"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/kafka/relay"
 	"github.com/strandline/strandline/internal/server/memlimit"
 )
@@ -24,7 +25,7 @@ func (s *testServer) fromAnotherZone(t *testing.T, window time.Duration) (_ *tes
 		return relay.NewLinks(relay.LinkOptions{Zone: zone, Memory: memlimit.NewPool(64 << 20), Window: window, Bucket: bucket})
 	}
 	entry, owner := links("a"), links("b")
-	clients, hops := must(net.Listen("tcp", "127.0.0.1:0")), must(net.Listen("tcp", "127.0.0.1:0"))
+	clients, hops := testport.Listen(t), testport.Listen(t)
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	running.Go(func() {

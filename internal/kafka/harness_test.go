@@ -19,6 +19,7 @@ import (
 
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/verbs"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/server/access"
@@ -86,7 +87,7 @@ func startServer(t testing.TB, o testOptions) *testServer {
 	}
 	b := must(broker.New(n, broker.RoleWriter, bo))
 	b.Serve(broker.CheckedWriter{Writer: w, Node: n, MinFreeDisk: -1}, top)
-	l := must(net.Listen("tcp", "127.0.0.1:0"))
+	l := testport.Listen(t)
 	services := stack.New(b)
 	if err := services.Topics.Enable(ctx, topics.Options{Advertise: l.Addr().String()}); err != nil {
 		t.Fatal(err)

@@ -1,18 +1,19 @@
 package kafka
 
 import (
-	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 func TestOnlyClientsThatRetryAreRehomed(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, testOptions{})
-	l := must(net.Listen("tcp", "127.0.0.1:0"))
+	l := testport.Listen(t)
 	var due atomic.Bool
 	var serving sync.WaitGroup
 	t.Cleanup(serving.Wait)

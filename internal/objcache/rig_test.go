@@ -20,6 +20,7 @@ import (
 
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/internal/harness/memstore"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/objcache"
 	"github.com/strandline/strandline/internal/objcache/instance"
 	"github.com/strandline/strandline/objstore"
@@ -152,7 +153,7 @@ func startNode(t testing.TB, bucket objstore.Driver, name string) *node {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n.server = httptest.NewServer(n)
+	n.server = testport.NewServer(t, n)
 	n.addr = n.server.Listener.Addr().String()
 	t.Cleanup(func() {
 		n.server.Close()

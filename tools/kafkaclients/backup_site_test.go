@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/harness/child"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/harness/realstore"
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // site is a deployment of automatic writers on PostgreSQL and MinIO.
@@ -100,7 +101,7 @@ func startDoomedSite(t *testing.T, backupURL string) *doomedSite {
 	s.cli("topology", "set", "--shards", "3")
 	s.cli("catalog-failover", "lossless", "--yes")
 	// With this grace, the auditor deletes objects while the backup runs.
-	s.start(s.with("auditor", "--http", freeAddress(t), "--settle-age", "5s", "--auditor-read-grace", "20s", "--auditor-lease", "10s", "--settle-lease", "10s")...)
+	s.start(s.with("auditor", "--http", testport.Address(t), "--settle-age", "5s", "--auditor-read-grace", "20s", "--auditor-lease", "10s", "--settle-lease", "10s")...)
 	s.snapshots = s.start("backup", "run", "--json", "--every", "5s", "--store", s.store, "--to", backupURL)
 	return s
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/strandline/strandline/internal/harness/apachekafka"
 	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/pgserver"
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 var debezium = flag.Bool("debezium", false, "add Debezium, which needs PostgreSQL, to TestKafkaConnect")
@@ -43,7 +44,7 @@ func newWorker(t *testing.T) worker {
 	const converter = "org.apache.kafka.connect.storage.StringConverter"
 	s := upCleaning(t)
 	w := worker{s, map[string]string{
-		"bootstrap.servers": s.Address, "group.id": "workers", "listeners": "http://" + freeAddress(t),
+		"bootstrap.servers": s.Address, "group.id": "workers", "listeners": "http://" + testport.Address(t),
 		"key.converter": converter, "value.converter": converter,
 		"plugin.discovery": "service_load", "offset.flush.interval.ms": "500", "scheduled.rebalance.max.delay.ms": "0",
 		// After a timeout on a starved machine, records would be copied twice.

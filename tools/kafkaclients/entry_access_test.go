@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/harness/tlstest"
 )
 
@@ -168,11 +169,11 @@ func (s loginServer) reauthenticate(t *testing.T) {
 func checkSecondHop(t *testing.T) {
 	t.Parallel()
 	t.Run("TLS", func(t *testing.T) {
-		front := freeAddress(t)
+		front := testport.Address(t)
 		searchSecondHop(t, front, secured(t, "append,read", "--advertise", "https://"+front))
 	})
 	t.Run("mutual TLS", func(t *testing.T) {
-		front, authority := freeAddress(t), tlstest.NewAuthority(t, "clients")
+		front, authority := testport.Address(t), tlstest.NewAuthority(t, "clients")
 		writers := clientCertificate(t, authority, "writer")
 		s := secured(t, "append,read", "--advertise", "https://"+front, "--tls-client-ca", authority.File, "--client-cert", writers, "--client-key", writers)
 		s.Certificate = clientCertificate(t, authority, user)
@@ -182,7 +183,7 @@ func checkSecondHop(t *testing.T) {
 		}
 	})
 	t.Run("plaintext", func(t *testing.T) {
-		front := freeAddress(t)
+		front := testport.Address(t)
 		token, tokens := tokenFile(t, "append,read")
 		s := up(t, "--token-file", tokens, "--advertise", "http://"+front)
 		s.Password = token

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // entryShards is the number of ports after an entry's bootstrap port.
@@ -59,7 +59,7 @@ func TestThroughEntry(t *testing.T) {
 // freeRange returns the first of as many addresses as an entry needs.
 func freeRange(t *testing.T) string {
 	t.Helper()
-	first, err := child.ReserveRange(1 + entryShards)
+	first, err := testport.ReserveRange(1 + entryShards)
 	must(t, err)
 	return first.String()
 }
@@ -79,7 +79,7 @@ func serveEntry(t *testing.T, ca string, args ...string) server {
 }
 
 // hiddenListener advertises a port that nothing listens on, so no client can bypass the entry.
-func hiddenListener(t *testing.T) []string { return []string{"--kafka-advertise", freeAddress(t)} }
+func hiddenListener(t *testing.T) []string { return []string{"--kafka-advertise", testport.Address(t)} }
 
 // behindEntry starts a server, and a standby writer as its entry. It returns the server with the
 // entry's address. The test fails unless the entry relays bytes, and serves no record itself.

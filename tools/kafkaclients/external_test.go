@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // TestExternalListener asks both listeners of a writer for every address. The third writer has
@@ -17,7 +19,7 @@ func TestExternalListener(t *testing.T) {
 	dir, topic := t.TempDir(), "orders"
 	deployment := []string{"--catalog", "sqlite://" + dir + "/catalog.db", "--store", "standard=file://" + dir + "/bucket"}
 	strandline(t, append([]string{"topology", "set", "--shards", "3"}, deployment...)...)
-	first := freeAddress(t)
+	first := testport.Address(t)
 	var writers []server
 	for shard, flags := range [][]string{
 		{"--kafka-external", first},

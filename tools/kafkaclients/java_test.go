@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline/strandline/internal/harness/apachekafka"
 	"github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // javaClient sends an operation and a job to drivers/Driver.java, a line each. The reply has the
@@ -25,7 +26,7 @@ type javaClient struct{}
 var javaDriver *child.Process
 
 var javaDriverAddress = sync.OnceValues(func() (*net.TCPAddr, error) {
-	address, err := child.ReserveAddress()
+	address, err := testport.ReserveAddress()
 	if err != nil {
 		return nil, err
 	}

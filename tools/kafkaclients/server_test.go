@@ -16,6 +16,7 @@ import (
 
 	"github.com/strandline/strandline/internal/harness/child"
 	"github.com/strandline/strandline/internal/harness/realstore"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/harness/tlstest"
 )
 
@@ -64,13 +65,6 @@ type server struct {
 	args, ready []string
 	process     *child.Process
 	killed      *bool
-}
-
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	address, err := child.ReserveAddress()
-	must(t, err)
-	return address.String()
 }
 
 // up starts a whole deployment in one process.
@@ -136,8 +130,8 @@ func deploy(t *testing.T, ca string, args ...string) server {
 // serve starts a server and waits until it is ready. ca is empty without TLS.
 func serve(t *testing.T, ca string, args ...string) server {
 	t.Helper()
-	address := freeAddress(t)
-	s := server{endpoint: endpoint{Address: freeAddress(t), CA: ca}, url: "http://" + address}
+	address := testport.Address(t)
+	s := server{endpoint: endpoint{Address: testport.Address(t), CA: ca}, url: "http://" + address}
 	s.args, s.ready = append(args, "--http", address, "--kafka", s.Address), []string{"ready", "--server", s.url}
 	if ca != "" {
 		s.url = "https://" + address

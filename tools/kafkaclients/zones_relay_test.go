@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // zonedEntries has a writer in each zone. Each has its own entry address, like a DNS name per zone.
@@ -33,7 +34,7 @@ func startZonedEntries(t *testing.T, flags ...string) *zonedEntries {
 	z := &zonedEntries{dir: t.TempDir()}
 	strandline(t, append([]string{"topology", "set", "--shards", fmt.Sprint(entryShards)}, deploymentIn(z.dir)...)...)
 	for i, zone := range zones {
-		front := freeAddress(t)
+		front := testport.Address(t)
 		args := []string{"writer", "--dir", t.TempDir(), "--shards", fmt.Sprint(2*i, "-", 2*i+1), "--zone", zone, "--advertise", "http://" + front}
 		s := serveEntry(t, "", slices.Concat(args, flags, deploymentIn(z.dir))...)
 		tap(t, front, s, &z.between)

@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 const (
@@ -65,7 +67,7 @@ func threeZones(t *testing.T, topic string, m *zoneMeter) endpoint {
 	strandline(t, append([]string{"topology", "set", "--shards", "6"}, deployment...)...)
 	var writers []server
 	for i, zone := range zones {
-		front := freeAddress(t)
+		front := testport.Address(t)
 		s := serve(t, "", append([]string{
 			"writer", "--dir", t.TempDir(), "--shards", fmt.Sprint(2*i, "-", 2*i+1), "--zone", zone, "--kafka-advertise", front,
 			"--shared-window", "5ms", "--publish-rate", "1000", // the proxy forwards one request at a time

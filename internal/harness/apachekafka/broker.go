@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // Broker is a broker that is also a controller.
@@ -50,7 +51,7 @@ type Quorum struct {
 type controllerAddress struct{ listening, advertised string }
 
 func (q Quorum) reserve() (controllerAddress, error) {
-	address, err := child.ReserveAddress()
+	address, err := testport.ReserveAddress()
 	if err != nil {
 		return controllerAddress{}, err
 	}
@@ -99,7 +100,7 @@ func (j Java) StartCluster(ctx context.Context, dir string, q Quorum, options []
 }
 
 func (j Java) start(ctx context.Context, dir string, controller controllerAddress, options []string, settings map[string]string) (*Broker, error) {
-	address, err := child.ReserveAddress()
+	address, err := testport.ReserveAddress()
 	if err != nil {
 		return nil, err
 	}

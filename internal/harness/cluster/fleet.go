@@ -21,6 +21,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
@@ -72,7 +73,7 @@ func (r *run) newMembers(role string, n int) (out []*member) {
 }
 
 func (r *run) reserveAddress() string {
-	address, err := child.ReserveAddress()
+	address, err := testport.ReserveAddress()
 	r.must(err)
 	return address.String()
 }

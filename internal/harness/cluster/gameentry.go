@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 const (
@@ -34,7 +35,7 @@ type entryService struct {
 }
 
 func (r *run) reserveEntry() *net.TCPAddr {
-	address, err := child.ReserveRange(1 + entryShards)
+	address, err := testport.ReserveRange(1 + entryShards)
 	r.must(err)
 	return address
 }

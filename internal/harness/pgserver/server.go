@@ -20,7 +20,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 const (
@@ -173,7 +173,7 @@ func (s *Server) firstRun(ctx context.Context) error {
 }
 
 func freePort() (int, error) {
-	address, err := child.ReserveAddress()
+	address, err := testport.ReserveAddress()
 	if err != nil {
 		return 0, err
 	}

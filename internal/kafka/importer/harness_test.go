@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/kafka"
 	"github.com/strandline/strandline/internal/kafka/kafkaclient"
 	"github.com/strandline/strandline/internal/kafka/stored/importwire"
@@ -53,7 +53,7 @@ func startLimitedServer(t *testing.T, partitionLimit int) server {
 	o.Address, o.Config.MinFreeDisk, o.Config.SharedWindow = "http://127.0.0.1:1", -1, time.Millisecond
 	w, b := must(localtier.Open(ctx, o)), must(broker.New(n, broker.RoleWriter, broker.Options{}))
 	b.Serve(broker.CheckedWriter{Writer: w, Node: n, MinFreeDisk: -1}, top)
-	l, services := must(net.Listen("tcp", "127.0.0.1:0")), stack.New(b)
+	l, services := testport.Listen(t), stack.New(b)
 	check(services.Topics.Enable(ctx, topics.Options{Advertise: l.Addr().String(), PartitionLimit: partitionLimit}))
 	serving, stop := context.WithCancel(ctx)
 	var running sync.WaitGroup

@@ -14,6 +14,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 func framed(id int, data string) []byte {
@@ -156,7 +158,7 @@ func TestHungRegistryGetsOneRequest(t *testing.T) {
 }
 
 func TestCredentialsCAAndRedirects(t *testing.T) {
-	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := testport.NewUnstartedServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch user, password, _ := r.BasicAuth(); {
 		case user != "me" || password != "a/b":
 			http.Error(w, password, http.StatusUnauthorized)
@@ -166,6 +168,7 @@ func TestCredentialsCAAndRedirects(t *testing.T) {
 			http.Redirect(w, r, "/api/schemas/ids/1", http.StatusFound)
 		}
 	}))
+	server.StartTLS()
 	defer server.Close()
 	ca := filepath.Join(t.TempDir(), "ca.crt")
 	if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600); err != nil {

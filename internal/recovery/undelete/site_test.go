@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"net"
 	"net/http"
 	"strings"
 	"sync"
@@ -18,6 +17,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/harness/memstore"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/kafka"
 	"github.com/strandline/strandline/internal/kafka/importer"
@@ -62,7 +62,7 @@ func startSite(t *testing.T) *site {
 	n := must(node.Open(ctx, node.Config{Dir: t.TempDir(), MaxConns: node.DefaultMaxConns, Logger: slog.New(slog.DiscardHandler)}, node.ModeCreate))
 	must(n.Bootstrap(ctx, 2))
 	b := must((&index{Node: n}).openWriter(ctx))
-	l, services := must(net.Listen("tcp", "127.0.0.1:0")), stack.New(b)
+	l, services := testport.Listen(t), stack.New(b)
 	check(services.Topics.Enable(ctx, topics.Options{Advertise: l.Addr().String(), Prefix: "k/"}))
 	var running sync.WaitGroup
 	running.Go(func() {

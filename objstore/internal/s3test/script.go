@@ -14,6 +14,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -56,7 +57,7 @@ func startScript(t *testing.T, open Opener, answer http.HandlerFunc, secure bool
 	t.Helper()
 	s := &script{}
 	opened := false
-	s.server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	s.server = testport.NewUnstartedServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s.mu.Lock()
 		first := !opened
 		opened = true

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/harness/child"
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // ServeFlag precedes the arguments of Serve. A program that opens network peers must handle it.
@@ -92,7 +93,7 @@ type serverLog struct {
 }
 
 func (p protocol) open(dir string, o Options) (Log, error) {
-	address, err := child.ReserveAddress()
+	address, err := testport.ReserveAddress()
 	if err = errors.Join(err, os.MkdirAll(dir, 0o755)); err != nil {
 		return nil, err
 	}

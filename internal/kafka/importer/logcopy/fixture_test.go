@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/kafka"
 	"github.com/strandline/strandline/internal/kafka/kafkaclient"
 	"github.com/strandline/strandline/internal/kafka/stored/importwire"
@@ -73,7 +73,7 @@ func (f *fixture) startTarget() {
 	}
 	w, b := must(localtier.Open(ctx, options)), must(broker.New(n, broker.RoleWriter, broker.Options{}))
 	b.Serve(broker.CheckedWriter{Writer: w, Node: n, MinFreeDisk: -1}, top)
-	l, services := must(net.Listen("tcp", "127.0.0.1:0")), stack.New(b)
+	l, services := testport.Listen(f), stack.New(b)
 	f.targetAddress, f.targetBroker = l.Addr().String(), b
 	f.check(services.Topics.Enable(ctx, topics.Options{Advertise: f.targetAddress}))
 	server := kafka.NewServer(services, kafka.Options{Memory: memlimit.NewPool(256 << 20)})
