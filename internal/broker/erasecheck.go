@@ -106,9 +106,7 @@ func (e *erasing) selectPrefix(rights access.Rights) error {
 	if e.search.Prefixes = rights.Streams.Within(*e.q.Prefix); len(e.search.Prefixes) == 0 {
 		return e.CheckStream(rights, access.Admin, *e.q.Prefix)
 	}
-	if !rights.Streams.Has(*e.q.Prefix) {
-		e.limitedTo = e.search.Prefixes
-	}
+	e.limitedTo = tokenLimit(*e.q.Prefix, e.search.Prefixes)
 	return nil
 }
 

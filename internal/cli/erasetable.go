@@ -55,7 +55,8 @@ func (t *printedTable) skip(line, rest string, afterValues bool) bool {
 	t.hasTypes = bordered && startsWithBar(next) && strings.HasPrefix(trimBlank(third), "├")
 	// A line of dashes can also be an empty cell, and then follows a value.
 	isPadded := bordered || strings.HasPrefix(line, " ")
-	isUnderlined := isTableRule(next) && (isPadded || columnName.MatchString(trimmed))
+	mayBeHeader := isPadded || columnName.MatchString(trimmed)
+	isUnderlined := mayBeHeader && isTableRule(next)
 	t.begun = t.hasTypes || isUnderlined
 	t.bordered, t.wide = t.begun && bordered, t.begun && strings.ContainsAny(withoutBars(trimmed), tableBars+"┆")
 	return t.begun

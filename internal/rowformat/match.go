@@ -233,14 +233,18 @@ func (m *Matcher) Test(row *segment.Row, partition bool) Result {
 		c.reset()
 	}
 	value := content{data: row.Payload, decode: m.decode}
-	if m.texts != nil || len(m.criteria.Keys) > 0 {
-		if isRecord := partition && m.record.Decode(row); !isRecord {
-			m.record = topic.Native(*row)
-		}
+	needsRecord := m.texts != nil || len(m.criteria.Keys) > 0
+	isRecord := needsRecord && partition && m.record.Decode(row)
+	if isRecord {
 		m.searchKey(m.record.Key)
 	}
-	if m.texts != nil {
+	switch {
+	case m.texts == nil:
+	case isRecord:
 		m.contains.searchRecord(&m.record, &value, m.decode)
+	default:
+		m.contains.searchContent(&value)
+		m.contains.searchTxn(row.Txn)
 	}
 	if len(m.paths) > 0 {
 		m.fields.search(&value)

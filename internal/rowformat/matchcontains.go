@@ -51,8 +51,12 @@ func (m *containsMatcher) searchRecord(r *topic.Record, value *content, decode R
 	for _, h := range r.Headers {
 		m.searchHeader(h)
 	}
-	if len(r.Txn) > 0 && m.mayHave(r.Txn) {
-		m.searchEmbedded(r.Txn)
+	m.searchTxn(r.Txn)
+}
+
+func (m *containsMatcher) searchTxn(txn []byte) {
+	if len(txn) > 0 && m.mayHave(txn) {
+		m.searchEmbedded(txn)
 	}
 }
 
@@ -220,7 +224,7 @@ func (m *containsMatcher) searchView(text []byte, at place, isDecoded bool) {
 	for start, entry := m.set.next(m.searched, 0); entry >= 0; start, entry = m.set.next(m.searched, start+1) {
 		for ; entry >= 0; entry = m.set.entries[entry].prefix {
 			e := &m.set.entries[entry]
-			o := occurrenceAt(m.canonical, start, start+int(e.end-e.start))
+			o := occurrenceAt(m.canonical, start, start+len(m.set.textOf(e)))
 			if e.is(squeezedEntry) || !m.counts(e, at) || o.splitsLetter() {
 				continue
 			}
@@ -250,7 +254,7 @@ func (m *containsMatcher) searchSqueezed(at place) {
 	for start, entry := m.set.next(m.searched, 0); entry >= 0; start, entry = m.set.next(m.searched, start+1) {
 		for ; entry >= 0; entry = m.set.entries[entry].prefix {
 			e := &m.set.entries[entry]
-			o := occurrenceAt(m.searched, start, start+int(e.end-e.start))
+			o := occurrenceAt(m.searched, start, start+len(m.set.textOf(e)))
 			isNew := m.findings.byValue[e.value()] <= inUndecoded
 			if isNew && hasWords(o.value) && m.counts(e, at) && !o.splitsLetter() {
 				m.note(e.value(), found)
@@ -266,7 +270,7 @@ func (m *containsMatcher) counts(e *textEntry, at place) bool {
 		return false
 	}
 	if at == acrossFields || at == acrossOTLPFields {
-		return known != wholeValue && known != wholeName && known != partOfName && spansFields(m.set.textOf(e))
+		return known != wholeValue && known != wholeName && known != partOfName && spansFields([]byte(m.set.textOf(e)))
 	}
 	if m.isUndecoded(at) {
 		return known == notFound

@@ -16,6 +16,7 @@ const maxSteps = 16
 // fieldMatcher is the part of a Matcher for Criteria.Where.
 type fieldMatcher struct {
 	searches []fieldSearch
+	shape    rowShape
 	object   []byte // a part of an OTLP record as JSON
 }
 
@@ -29,6 +30,10 @@ type fieldTest struct {
 	inOtherCase bool
 	// offered waits until the object has proved to be valid.
 	offered []offeredMember
+	// reached has the first byte of each string, number or literal that the path names exactly.
+	// reachedIndirectly means that it also led to something else. Both are for rowShape.
+	reached           []*byte
+	reachedIndirectly bool
 
 	fieldKey, valueKey, text, loose []byte
 }
@@ -36,6 +41,10 @@ type fieldTest struct {
 type offeredMember struct{ name, value []byte }
 
 func (m *fieldMatcher) search(c *content) {
+	for i := range m.searches {
+		t := m.searches[i].test
+		t.reached, t.reachedIndirectly = t.reached[:0], false
+	}
 	if m.searchJSON(trimBOM(c.data)) {
 		return
 	}
@@ -67,13 +76,16 @@ func (m *fieldMatcher) searchJSON(text []byte) bool {
 		t := m.searches[i].test
 		t.offered = t.offered[:0]
 	}
+	hasEscapes := hasBackslash(text)
+	if !hasEscapes && m.shape.search(text) {
+		return true
+	}
 	isObject := scanObject(text, m.searches)
 	text = text[spaceEnd(text, 0):]
 	if !isObject && !validJSON(text) {
 		return len(text) == 0
 	}
 	isWrapped := !isObject || startsWithTypeName(text)
-	hasEscapes := bytes.IndexByte(text, '\\') >= 0
 	for i := range m.searches {
 		t := m.searches[i].test
 		for _, member := range t.offered {
@@ -85,6 +97,9 @@ func (m *fieldMatcher) searchJSON(text []byte) bool {
 		if hasEscapes {
 			t.searchStrings(text)
 		}
+	}
+	if isObject && !hasEscapes {
+		m.shape.learn(text, m.searches)
 	}
 	return true
 }
@@ -138,7 +153,10 @@ func (t *fieldTest) searchAt(path string, value []byte) {
 	switch {
 	case path == "":
 		t.noteSeen()
-		if value[0] == '{' || value[0] == '[' {
+		hasChildren := value[0] == '{' || value[0] == '['
+		t.reached = append(t.reached, &value[0])
+		t.reachedIndirectly = t.reachedIndirectly || hasChildren || t.steps > 0
+		if hasChildren {
 			t.compareChildren(value)
 			return
 		}
@@ -185,7 +203,11 @@ func (t *fieldTest) searchInside(path string, value []byte) {
 		if !isOneOf(rune(value[spaceEnd(value, 1)]), `{[\`) {
 			return
 		}
-		if text := unquote(value[:stringLen(value)]); isJSONDocument(text) {
+		quoted := value[:stringLen(value)]
+		if needsName := path != ""; needsName && !hasBackslash(quoted) {
+			return
+		}
+		if text := unquote(quoted); isJSONDocument(text) {
 			t.searchStepAway(path, bytes.TrimSpace(text))
 		}
 	}

@@ -3,6 +3,7 @@ package rowformat
 import (
 	"bytes"
 	"encoding/binary"
+	"math/bits"
 	"slices"
 	"unicode/utf8"
 )
@@ -17,6 +18,7 @@ const (
 // of the text's bytes at eight positions at once. The zero value rules out nothing.
 type textProbe struct {
 	first, middle, last uint64 // each byte is repeated, with caseBits set
+	text                []byte // with caseBits set
 	span                int    // from first to last; middle is at half of it
 	// aliases start the characters outside ASCII that can match the text's letters, as ß matches ss.
 	aliases [][]byte
@@ -37,6 +39,9 @@ func newTextProbe(lower []byte) textProbe {
 	repeated := func(c byte) uint64 { return uint64(c)*ones | caseBits }
 	p := textProbe{first: repeated(part[0]), middle: repeated(part[span/2]), last: repeated(part[span]), span: span}
 	p.aliases = startsOfAliases(part)
+	for _, c := range part {
+		p.text = append(p.text, c|' ')
+	}
 	return p
 }
 
@@ -54,13 +59,23 @@ func (p *textProbe) excludes(data []byte) bool {
 		seen |= word(first) | word(last)
 		return (word(first) ^ a) | (word(middle) ^ b) | (word(last) ^ c)
 	}
-	found := below(differences(starts-wordBytes), 1)
-	for i := 0; i < starts-wordBytes; i += wordBytes {
-		found |= below(differences(i), 1)
-	}
-	if found&highBits != 0 {
-		return false
+	for i := 0; i < starts; i += wordBytes {
+		at := min(i, starts-wordBytes)
+		if found := below(differences(at), 1) & highBits; found != 0 && p.startsAtAny(data[at:], found) {
+			return false
+		}
 	}
 	isASCII := seen&highBits == 0 && p.span <= starts // otherwise first and last leave a gap
 	return isASCII || !slices.ContainsFunc(p.aliases, func(alias []byte) bool { return bytes.Contains(data, alias) })
+}
+
+// startsAtAny compares the whole text at the offsets of a word's high bits, because similar people share many bytes.
+func (p *textProbe) startsAtAny(data []byte, offsets uint64) bool {
+	for ; offsets != 0; offsets &= offsets - 1 {
+		candidate := data[bits.TrailingZeros64(offsets)/8:][:len(p.text)]
+		if slices.EqualFunc(candidate, p.text, func(c, want byte) bool { return c|' ' == want }) {
+			return true
+		}
+	}
+	return false
 }

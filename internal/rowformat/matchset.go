@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"math/bits"
 	"slices"
+	"strings"
 	"unicode"
 	"unicode/utf8"
 
@@ -50,9 +51,10 @@ type textSet struct {
 	keepsSpace bool // around the values
 	speller    *speller
 
-	// entries are sorted by their heads, and then by their loosened texts, which are parts of texts.
-	entries           []textEntry
-	texts             []byte
+	// entries are sorted by their heads, and then by their loosened texts.
+	entries []textEntry
+	// texts has the loosened texts that differ from their values.
+	texts             strings.Builder
 	shortest, longest int
 
 	probes []textProbe // one per entry, if there are few
@@ -69,7 +71,7 @@ type textSet struct {
 }
 
 type textEntry struct {
-	start, end uint32
+	start, end uint32 // in texts; both are 0 if the text is the value
 	// head is a part of the hash of the text's first shortest bytes. It spares most comparisons of texts.
 	head uint32
 	// prefix is the last earlier entry whose text starts this one, or -1.
@@ -90,12 +92,13 @@ func (e *textEntry) value() int32 { return e.origin & (1<<indexBits - 1) }
 func (e *textEntry) is(flag int32) bool { return e.origin&flag != 0 }
 
 func newTextSet(values []string, keepsSpace bool, speller *speller) *textSet {
-	size := 0
-	for _, value := range values {
-		size += len(value)
-	}
-	s := &textSet{values: values, keepsSpace: keepsSpace, speller: speller, entries: make([]textEntry, 0, len(values)), texts: make([]byte, 0, size), leaving: 1}
+	s := &textSet{values: values, keepsSpace: keepsSpace, speller: speller, entries: make([]textEntry, 0, len(values)), leaving: 1}
 	for i, value := range values {
+		if isOneValue([]byte(value)) { // most values of a long list need no copy
+			s.hasScalar = s.hasScalar || otlprow.MayBeScalar(value)
+			s.addEntry(textEntry{origin: int32(i)})
+			continue
+		}
 		s.add(textEntry{origin: int32(i)})
 		if hasEscapes([]byte(value)) {
 			decoded := appendFullyDecoded(nil, []byte(value))
@@ -108,7 +111,7 @@ func newTextSet(values []string, keepsSpace bool, speller *speller) *textSet {
 	s.sortEntries()
 	if len(s.entries) <= fewTexts {
 		for i := range s.entries {
-			s.probes = append(s.probes, newCanonicalProbe(s.textOf(&s.entries[i])))
+			s.probes = append(s.probes, newCanonicalProbe([]byte(s.textOf(&s.entries[i]))))
 		}
 	}
 	return s
@@ -118,7 +121,7 @@ func (s *textSet) indexHeads() {
 	s.filter = newBitFilter(len(s.entries))
 	for i := range s.entries {
 		e := &s.entries[i]
-		first := s.textOf(e)[:s.shortest]
+		first := []byte(s.textOf(e)[:s.shortest])
 		for _, c := range first {
 			s.inHead[c] = true
 		}
@@ -139,39 +142,41 @@ func (s *textSet) sortEntries() {
 		if a.head != b.head {
 			return cmp.Compare(a.head, b.head)
 		}
-		return bytes.Compare(s.textOf(&a), s.textOf(&b))
+		return strings.Compare(s.textOf(&a), s.textOf(&b))
 	})
 	for i := range s.entries {
 		e := &s.entries[i]
-		e.prefix = s.prefixFrom(int32(i-1), e.head, s.textOf(e))
+		e.prefix = s.prefixFrom(int32(i-1), e.head, []byte(s.textOf(e)))
 	}
 }
 
 func (s *textSet) add(e textEntry) {
-	e.start = uint32(len(s.texts))
-	s.texts = s.appendValue(s.texts, &e)
-	text := s.texts[e.start:]
+	text := s.appendValue(nil, &e)
 	s.hasScalar = s.hasScalar || otlprow.MayBeScalar(string(text))
 	s.spansFields = s.spansFields || otlprow.MaySpanFields(s.valueOf(&e))
 	loosen(text)
-	s.addText(e)
+	s.addText(e, text)
 	if !bytes.ContainsFunc(text, unicode.IsSpace) {
 		return
 	}
 	squeezed := squeeze(bytes.Clone(text))
 	s.hasWords = s.hasWords || hasWords(squeezed)
 	if !bytes.Equal(squeezed, text) {
-		e.start, e.origin = uint32(len(s.texts)), e.origin|squeezedEntry
-		s.texts = append(s.texts, squeezed...)
-		s.addText(e)
+		e.origin |= squeezedEntry
+		s.addText(e, squeezed)
 	}
 }
 
 func hasWords(squeezed []byte) bool { return bytes.IndexByte(bytes.TrimSpace(squeezed), ' ') >= 0 }
 
-// addText adds an entry whose text is the end of s.texts.
-func (s *textSet) addText(e textEntry) {
-	e.end = uint32(len(s.texts))
+func (s *textSet) addText(e textEntry, text []byte) {
+	e.start = uint32(s.texts.Len())
+	s.texts.Write(text)
+	e.end = uint32(s.texts.Len())
+	s.addEntry(e)
+}
+
+func (s *textSet) addEntry(e textEntry) {
 	text := s.textOf(&e)
 	if len(s.entries) == 0 || len(text) < s.shortest {
 		s.shortest = len(text)
@@ -195,14 +200,19 @@ func (s *textSet) valueOf(e *textEntry) string {
 	return trimText(s.values[e.value()])
 }
 
-func (s *textSet) textOf(e *textEntry) []byte { return s.texts[e.start:e.end] }
+func (s *textSet) textOf(e *textEntry) string {
+	if e.end == 0 {
+		return s.values[e.value()]
+	}
+	return s.texts.String()[e.start:e.end]
+}
 
 // prefixFrom returns the first entry in a chain of prefixes that starts a text, or -1.
 func (s *textSet) prefixFrom(entry int32, head uint32, text []byte) int32 {
 	if entry < 0 || s.entries[entry].head != head {
 		return -1
 	}
-	for entry >= 0 && !bytes.HasPrefix(text, s.textOf(&s.entries[entry])) {
+	for entry >= 0 && !bytes.HasPrefix(text, []byte(s.textOf(&s.entries[entry]))) {
 		entry = s.entries[entry].prefix
 	}
 	return entry
@@ -255,7 +265,10 @@ func (s *textSet) nextHead(loose []byte, from int) int {
 // longestAt relies on the order: each text that starts loose also starts the last one that sorts at or before it.
 func (s *textSet) longestAt(loose []byte, head uint32) int32 {
 	after, _ := slices.BinarySearchFunc(s.entries, loose, func(e textEntry, loose []byte) int {
-		if e.head < head || e.head == head && bytes.Compare(s.textOf(&e), loose) <= 0 {
+		if e.head != head {
+			return cmp.Compare(e.head, head)
+		}
+		if s.textOf(&e) <= string(loose) {
 			return -1
 		}
 		return 1
@@ -268,7 +281,7 @@ func (s *textSet) in(loose []byte) bool {
 		_, entry := s.next(loose, 0)
 		return entry >= 0
 	}
-	return slices.ContainsFunc(s.entries, func(e textEntry) bool { return bytes.Contains(loose, s.textOf(&e)) })
+	return slices.ContainsFunc(s.entries, func(e textEntry) bool { return bytes.Contains(loose, []byte(s.textOf(&e))) })
 }
 
 func (s *textSet) probesExclude(data []byte) bool {

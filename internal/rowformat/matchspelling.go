@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/hex"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"unicode"
@@ -69,13 +70,9 @@ func (s *speller) appendCanonical(dst, b []byte) []byte {
 	start, unsorted := len(dst), false
 	var lastClass uint8
 	for len(b) > 0 {
-		for len(b) >= wordBytes {
-			w := binary.LittleEndian.Uint64(b)
-			if w&highBits != 0 {
-				break
-			}
-			upper := (w + (0x80-'A')*ones) &^ (w + (0x7f-'Z')*ones) & highBits
-			dst, b, lastClass = binary.LittleEndian.AppendUint64(dst, w|upper>>2), b[wordBytes:], 0
+		dst = slices.Grow(dst, len(b))
+		if n := lowerASCIIWords(dst[len(dst):cap(dst)], b); n > 0 {
+			dst, b, lastClass = dst[:len(dst)+n], b[n:], 0
 		}
 		for stop := max(len(b)-wordBytes, 0); len(b) > stop; {
 			if c := b[0]; c < utf8.RuneSelf {
@@ -105,6 +102,20 @@ func (s *speller) appendCanonical(dst, b []byte) []byte {
 		return append(dst[:start], norm.NFD.Bytes(dst[start:])...)
 	}
 	return dst
+}
+
+// lowerASCIIWords copies words to dst in lower case until one is not ASCII, and returns the number of bytes.
+func lowerASCIIWords(dst, b []byte) (n int) {
+	dst = dst[:len(b)]
+	for ; n <= len(b)-wordBytes; n += wordBytes {
+		w := binary.LittleEndian.Uint64(b[n : n+wordBytes : n+wordBytes])
+		if w&highBits != 0 {
+			break
+		}
+		upper := (w + (0x80-'A')*ones) &^ (w + (0x7f-'Z')*ones) & highBits
+		binary.LittleEndian.PutUint64(dst[n:n+wordBytes:n+wordBytes], w|upper>>2)
+	}
+	return n
 }
 
 // loosen changes a canonical text in place to the form that is searched, in which a plus sign is a space

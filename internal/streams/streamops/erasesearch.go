@@ -26,8 +26,8 @@ const (
 	streamLanes = 4
 	// minPartSeqs keeps a short stream in one part.
 	minPartSeqs = 1 << 14
-	// laneBytes is what a lane may read ahead. It also bounds the refs that a scan holds.
-	laneBytes = 16 << 20
+	// readAheadBytes is divided among the lanes. It also bounds the refs that a scan holds.
+	readAheadBytes = 32 << 20
 )
 
 // rowSearch is one call of Find.
@@ -61,7 +61,7 @@ func (m *Manager) newRowSearch(sel *eraseSelection, hidden *erasure.Cache) (*row
 	if len(sel.streams) == 1 {
 		lanes = streamLanes
 	}
-	reader, err := coldload.New(m.cat, m.classes, coldload.Config{MemoryBytes: laneBytes, Erasures: hidden})
+	reader, err := coldload.New(m.cat, m.classes, coldload.Config{MemoryBytes: readAheadBytes / int64(lanes), Erasures: hidden})
 	if err != nil {
 		return nil, err
 	}
