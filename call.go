@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/recovery/bucketindex"
 	"github.com/strandline/strandline/localtier/wal"
@@ -63,13 +64,13 @@ func (db *DB) call(ctx context.Context, op operation, attempt func(context.Conte
 		// The cause can be any error, such as ErrClosed, so its kind does not show an interruption.
 		interrupted := errors.Is(err, context.Cause(ctx))
 		uncertain = uncertain || op.changes && (temporary || interrupted) && !broker.Rejected(err)
-		if !broker.LogStopped(err) && !errors.Is(err, wal.ErrPoisoned) {
+		if !chainread.LogStopped(err) && !errors.Is(err, wal.ErrPoisoned) {
 			stoppedSince = time.Time{}
 		} else if stoppedSince.IsZero() {
 			stoppedSince = time.Now()
 		}
 		pause := p.RetryAfter
-		if broker.Moved(err) {
+		if chainread.Moved(err) {
 			pause = movePause
 		}
 		switch cause := cmp.Or(context.Cause(db.life), context.Cause(ctx)); {

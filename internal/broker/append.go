@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/streams/namespace"
 	"github.com/strandline/strandline/localtier"
@@ -52,22 +53,16 @@ func (e *epoch) CheckWriter(ctx context.Context, stream string) error {
 	if err := segment.CheckStream(stream); err != nil {
 		return err
 	}
-	return cmp.Or(e.servedElsewhere(ctx, stream), ErrReadOnly)
+	return cmp.Or(e.localView().ServedElsewhere(ctx, stream), ErrReadOnly)
 }
 
 // Append stores rows at their stream's owner, and returns once they are as durable as a.Ack asks.
 func (s *Session) Append(ctx context.Context, a Append) (localtier.Result, error) {
 	r, err := s.Rights(access.Append)
-	if err == nil {
-		err = s.CheckStream(r, access.Append, a.Stream)
-	}
-	if err == nil {
-		err = s.CheckWriter(ctx, a.Stream)
-	}
-	if err == nil {
-		err = s.checkAttributes(ctx, &a)
-	}
 	if err != nil {
+		return localtier.Result{}, err
+	}
+	if err := s.checkAppend(ctx, r, &a); err != nil {
 		return localtier.Result{}, err
 	}
 	account := s.Account()
@@ -76,6 +71,17 @@ func (s *Session) Append(ctx context.Context, a Append) (localtier.Result, error
 	}
 	a.namespace = namespace.ForPrefixes(r.Streams)
 	return s.appendAtOwner(ctx, &a)
+}
+
+// checkAppend refuses an append before anything is charged or sent.
+func (s *Session) checkAppend(ctx context.Context, r access.Rights, a *Append) error {
+	if err := s.CheckStream(r, access.Append, a.Stream); err != nil {
+		return err
+	}
+	if err := s.CheckWriter(ctx, a.Stream); err != nil {
+		return err
+	}
+	return s.checkAttributes(ctx, a)
 }
 
 func (s *Session) appendAtOwner(ctx context.Context, a *Append) (localtier.Result, error) {
@@ -90,7 +96,7 @@ func (s *Session) appendAtOwner(ctx context.Context, a *Append) (localtier.Resul
 
 // followsShard reports whether an append that this writer refused is to be delivered to the shard's next owner.
 func (s *Session) followsShard(err error) bool {
-	if err == nil || !Moved(err) || s.caller.Forwarding == ForwardDone {
+	if err == nil || !chainread.Moved(err) || s.caller.Forwarding == ForwardDone {
 		return false
 	}
 	return s.Forwards() || s.redirectsHere(err)
@@ -98,7 +104,7 @@ func (s *Session) followsShard(err error) bool {
 
 // finalError lets the writer that forwarded an append look for the owner itself.
 func (s *Session) finalError(a *Append, err error) error {
-	if err != nil && s.caller.Forwarding == ForwardDone && Moved(err) {
+	if err != nil && s.caller.Forwarding == ForwardDone && chainread.Moved(err) {
 		return &localtier.NotOwnerError{Shard: s.ChainOf(a.Stream).Shard}
 	}
 	return err

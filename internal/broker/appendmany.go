@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/streams/namespace"
 	"github.com/strandline/strandline/localtier"
@@ -165,7 +166,7 @@ func (e *epoch) refuseShard(ctx context.Context, c segment.Chain, stream string)
 		if e.Owns(c) {
 			return nil
 		}
-		return cmp.Or[error](e.servedElsewhere(ctx, stream), &localtier.NotOwnerError{Shard: c.Shard, Nobody: true})
+		return cmp.Or[error](e.localView().ServedElsewhere(ctx, stream), &localtier.NotOwnerError{Shard: c.Shard, Nobody: true})
 	})
 	if notOwner, ok := errors.AsType[*localtier.NotOwnerError](err); ok {
 		notOwner.Stream = ""
@@ -234,7 +235,7 @@ func (s *Session) forwardAppends(ctx context.Context, owner string, appends []Ap
 	results, err := s.peers.remote.AppendMany(ctx, owner, s.caller, appends)
 	s.peers.noteResult(ctx, owner, err)
 	failed, unreachable := errors.AsType[*UnreachableError](err)
-	if err == nil || Moved(err) || errors.Is(err, errors.ErrUnsupported) || unreachable && !failed.Sent {
+	if err == nil || chainread.Moved(err) || errors.Is(err, errors.ErrUnsupported) || unreachable && !failed.Sent {
 		return results, false
 	}
 	results = make([]AppendResult, len(appends))

@@ -18,13 +18,6 @@ import (
 // maxNamedChains keeps a refusal readable after many reshards.
 const maxNamedChains = 8
 
-// BareSeq is a seq that was given without an epoch. The zero value is none.
-type BareSeq struct {
-	segment.Pos      // in the assumed epoch
-	After       bool // it precedes the first wanted row
-	End         bool // it is the last wanted row, which need not exist
-}
-
 // BareEnd is BareSeq for a position that ends a range, or names one row.
 func (p Position) BareEnd() BareSeq { return BareSeq{Pos: p.BareSeq().Pos, End: true} }
 
@@ -34,19 +27,6 @@ func (p Position) BareSeq() BareSeq {
 		return BareSeq{}
 	}
 	return BareSeq{Pos: p.Pos}
-}
-
-// passed returns the seq before the row that b selects.
-func (b BareSeq) passed() segment.Seq {
-	if b.After || b.Seq == 0 {
-		return b.Seq
-	}
-	return b.Seq - 1
-}
-
-// NamesEpoch reports whether a bound of the range was given with its epoch.
-func (r *Range) NamesEpoch() bool {
-	return r.From.Epoch != r.BareFrom.Epoch || r.To.Epoch != r.BareTo.Epoch
 }
 
 // CheckStreamEpoch returns ErrInvalid if a bare bound of a range could mean a stream's live rows in
@@ -167,7 +147,7 @@ func (b *Broker) earlierMeanings(ctx context.Context, a *assumedEpoch) (spelling
 	}
 	for _, chains := range epochs {
 		for _, shard := range a.precedes(uint32(len(chains))) {
-			if int(shard) >= len(chains) || !mayHaveReached(&chains[shard], a.seq.passed()) {
+			if int(shard) >= len(chains) || !mayHaveReached(&chains[shard], a.seq.Passed()) {
 				continue
 			}
 			issued = true
@@ -218,20 +198,20 @@ func (b *Broker) streamSpelling(ctx context.Context, stream string, seq BareSeq,
 // endsBefore reports whether a chain is known to end before a start. Only the owner knows the end
 // of a chain that may have rows on one disk.
 func (b *Broker) endsBefore(ctx context.Context, c segment.Chain, start BareSeq) bool {
-	if start.End || start.passed() == 0 {
+	if start.End || start.Passed() == 0 {
 		return false
 	}
 	if log := b.LogOf(c); log.Exists() && b.serves(ctx, c) {
 		_, next, err := log.Span(ctx)
-		return err == nil && next <= start.passed()
+		return err == nil && next <= start.Passed()
 	}
-	if origin, _ := b.chainOrigin(ctx, c, segment.Pos{}); !origin.Complete() && !origin.Indexed {
+	if origin := b.rows.ChainOrigin(ctx, c); !origin.Complete() && !origin.Indexed {
 		return false
 	}
-	mirrored, err := b.mirroredEnd(ctx, c) // first, because rows move from the mirror to the catalog
-	if err != nil || mirrored.Seq >= start.passed() {
+	mirrored, err := b.rows.MirroredEnd(ctx, c) // first, because rows move from the mirror to the catalog
+	if err != nil || mirrored.Seq >= start.Passed() {
 		return false
 	}
 	row, err := b.catalog.Chain(ctx, c)
-	return err == nil && row.NextSeq <= start.passed()
+	return err == nil && row.NextSeq <= start.Passed()
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/latency"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
@@ -90,6 +91,7 @@ type Broker struct {
 	reader   Reader
 	erasures *erasure.Cache // that of reader, if there is one
 	mirror   *mirror.Source
+	rows     *chainread.Reader
 	trimmer  Trimmer // nil if the process changes nothing
 	streams  *streamops.Manager
 	peers    *peers // nil without Options.Remote
@@ -102,7 +104,6 @@ type Broker struct {
 	current atomic.Pointer[epoch]
 
 	deployment  segment.UUID
-	indexed     bool // see node.Node.Indexed
 	shardCounts shardCounts
 	earlier     earlierEpochs
 	tips        tips
@@ -111,8 +112,6 @@ type Broker struct {
 	watchers    watchers
 	deletes     deleteWatches
 	pace        followPace
-	sharedRefs  sharedRefs
-	plans       *recentPlans
 	reads       *memlimit.Pool // see AdmitRead
 	accounts    access.Accounts
 	shares      appendShares
@@ -125,8 +124,6 @@ type Broker struct {
 	directory   acl.Directory
 	denials     denialLog
 	revocations atomic.Uint64 // see ReadLease
-
-	noUnmarkedLoss atomic.Bool // see allUnmarkedLosses
 }
 
 // maxReads is far below the limit on followers, because each read may fetch ahead from the bucket.
@@ -156,7 +153,7 @@ func New(n *node.Node, role Role, o Options) (*Broker, error) {
 	o.Logger = cmp.Or(o.Logger, n.Logger)
 	b := parts.New(role, o)
 	b.deployment, b.witness, b.measure = n.Deployment, n.Witness, n.Latency
-	b.indexed = n.Indexed
+	b.rows.Indexed = n.Indexed
 	return b, nil
 }
 
@@ -175,9 +172,8 @@ func (p Parts) New(role Role, o Options) *Broker {
 		p.Cuts = journal.NewCuts(p.Catalog, p.Classes)
 	}
 	b := &Broker{role: role, opts: o, parts: p, catalog: p.Catalog, reader: p.Reader, trimmer: p.Trimmer, streams: p.Streams, reads: memlimit.NewSlots(maxReads, access.Reads)}
-	b.watchers.byLog, b.feeds.catalog = map[watched]*watcher{}, p.Catalog
+	b.watchers.byLog = map[watched]*watcher{}
 	b.erasures = p.erasures()
-	b.feeds.erasures = b.erasures
 	b.watchers.pace, b.feeds.pace = &b.pace, &b.pace
 	b.inspector, b.events, b.mirror = p.Inspector, p.Events, mirror.NewSource(p.Catalog, p.Classes)
 	b.tips.catalog, b.tips.every = p.Catalog, o.FollowPoll
@@ -186,10 +182,11 @@ func (p Parts) New(role Role, o Options) *Broker {
 	b.measure = func() latency.Report { return latency.Report(b.Delays()) }
 	b.feeds.catchUps, b.feeds.tipLoads = memlimit.NewSlots(MaxCatchUps, access.Reads), memlimit.NewSlots(maxTipLoads, access.Reads)
 	heap := o.heap()
-	b.feeds.maxBytes, b.sharedRefs.maxBytes, b.mirrorTails.heap = heap.FollowerPages(), heap.SharedRefs(), heap
-	b.plans = &recentPlans{catalog: p.Catalog, maxBytes: heap.RecentPlans()}
+	b.feeds.maxBytes, b.mirrorTails.heap = heap.FollowerPages(), heap
 	b.outcomes = txn.NewOutcomes(p.Catalog)
 	b.outcomes.Poll = o.MinPoll
+	b.rows = b.newRowReader()
+	b.feeds.rows = b.rows
 	if o.Remote != nil {
 		b.peers = newPeers(b)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -164,7 +165,7 @@ func (e *epoch) deletedThrough(ctx context.Context, c segment.Chain) (segment.Se
 	if err != nil {
 		return 0, err
 	}
-	for row, err := range e.shardSource(c).RowsWithin(ctx, c, 0, coldload.Bounds{Limit: 1}) {
+	for row, err := range e.localView().Rows(ctx, chainread.Query{Chain: c, Range: Range{Limit: 1}, Local: true, Raw: true}) {
 		switch {
 		case err == nil:
 			return row.Seq - 1, nil

@@ -9,11 +9,10 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/streams/streamops"
-	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -46,7 +45,7 @@ func (e *epoch) preferOwner(ctx context.Context, stream string) error {
 	} else if err != nil || e.writer == nil || e.StreamLog(stream).Exists() {
 		return err
 	}
-	return e.servedElsewhere(ctx, stream)
+	return e.localView().ServedElsewhere(ctx, stream)
 }
 
 // checkCursor returns nil if the caller may use a cursor, and this process should serve it.
@@ -76,16 +75,38 @@ func (s *Session) PullCursor(ctx context.Context, id streamops.CursorID, r Range
 	return s.unlessIncomplete(origin, r.Limit, s.cursorPull(ctx, id, r, false).rows(ctx, 0))
 }
 
+// unlessIncomplete ends a pull with an error if it has fewer rows than its limit, and an owner may have more.
+func (s *Session) unlessIncomplete(origin Origin, limit int, rows iter.Seq2[Row, error]) iter.Seq2[Row, error] {
+	if s.rows.NeedsNoOwner(origin) {
+		return rows
+	}
+	return func(yield func(Row, error) bool) {
+		count := 0
+		for row, err := range rows {
+			if count == 0 && chainread.IsAbsent(err) { // its owner may have it
+				break
+			}
+			if count++; !yield(row, err) || err != nil || count == limit {
+				return
+			}
+		}
+		if !s.StoppedAtTransaction() {
+			yield(Row{}, cmp.Or(origin.Err, fmt.Errorf("%w: the writer of shard %d cannot be asked, so the cursor may not have reached the end; retry, or see strandline status",
+				ErrUnpublished, origin.Chain.Shard)))
+		}
+	}
+}
+
 // cursorPull saves the first read if it is likely to find nothing, and the owner can confirm that.
 func (s *Session) cursorPull(ctx context.Context, id streamops.CursorID, r Range, likelyIdle bool) waitingPull {
-	commits := &commitFilter{broker: s.Broker}
-	return waitingPull{Session: s, commits: commits, src: &streamSource{s.epoch, id.Stream}, pull: func() iter.Seq2[Row, error] {
+	open := new(chainread.Open)
+	return waitingPull{Session: s, open: open, src: &streamSource{s.epoch, id.Stream}, pull: func() iter.Seq2[Row, error] {
 		idle := likelyIdle && s.isIdle(ctx, id)
 		likelyIdle = false
 		if idle {
 			return func(func(Row, error) bool) {}
 		}
-		return s.pullCursor(ctx, id, r, commits)
+		return s.pullCursor(ctx, id, r, open)
 	}}
 }
 
@@ -107,7 +128,7 @@ func (b *Broker) isIdle(ctx context.Context, id streamops.CursorID) bool {
 	if next = later(next, log.pos(first)); !caughtUp || next.Epoch != log.chain.Epoch {
 		return false
 	}
-	for row, err := range log.epoch.diskRows(ctx, id.Stream, next.Seq, 0) {
+	for row, err := range log.disk().Rows(ctx, id.Stream, next.Seq, 0) {
 		if err != nil || row.Seq >= next.Seq {
 			return false
 		}
@@ -115,12 +136,12 @@ func (b *Broker) isIdle(ctx context.Context, id streamops.CursorID) bool {
 	return true
 }
 
-func (s *Session) pullCursor(ctx context.Context, id streamops.CursorID, r Range, commits *commitFilter) iter.Seq2[Row, error] {
+func (s *Session) pullCursor(ctx context.Context, id streamops.CursorID, r Range, open *chainread.Open) iter.Seq2[Row, error] {
 	var opened streamops.Opened
 	err := s.AuthorizeCursor(access.Read, id) // the token may have been revoked during the wait
 	fromCursor := r.From == segment.Pos{}
 	if err == nil && fromCursor {
-		opened, err = s.streams.OpenCursor(ctx, id, func() error { return s.checkExists(ctx, id.Stream) })
+		opened, err = s.streams.OpenCursor(ctx, id, func() error { return s.localView().CheckExists(ctx, id.Stream) })
 		if r.From, r.Token = opened.From, opened.Token; opened.Created {
 			err = s.record(ctx, event{eventCursorCreate, id.Stream, fmt.Sprintf("cursor %q created", id.Name)}, err)
 		}
@@ -128,34 +149,28 @@ func (s *Session) pullCursor(ctx context.Context, id streamops.CursorID, r Range
 	if err != nil {
 		return failed(err)
 	}
-	if err := s.checkStreamLosses(ctx, id.Stream, r.From, r.To); err != nil {
-		return failed(err)
-	}
-	unread := s.unreadRows(ctx, id, s.termsOf(ctx, id.Stream))
+	q := s.unreadRows(ctx, id, r)
+	q.OnOpen = func(o chainread.Open) { *open = o }
 	return s.recordPull(ctx, id, func(yield func(Row, error) bool) {
-		empty := true
-		for row, err := range commits.rows(ctx, r, unread) {
-			if empty = false; !yield(row, err) {
-				return
-			}
+		read, empty := s.localView().NewRead(q), true
+		err := read.Run(ctx, func(row Row, _ error) bool {
+			empty = false
+			return yield(row, nil)
+		})
+		// The cursor can be at the end of a stream that has no uploaded row yet.
+		if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+			yield(Row{}, err)
+			return
 		}
 		if empty && fromCursor {
-			s.skipAborted(ctx, id, opened, commits.skipped)
+			s.skipAborted(ctx, id, opened, read.LastAborted())
 		}
 	})
 }
 
-func (s *Session) unreadRows(ctx context.Context, id streamops.CursorID, terms func(segment.Epoch) segment.Term) rawRead {
-	return func(r Range) iter.Seq2[Row, error] {
-		return withTerms(func(yield func(coldload.ShardRow, error) bool) {
-			for row, err := range s.checkedRows(ctx, id.Stream, &r, streamOptions{shared: true}) {
-				// The cursor can be at the end of a stream that has no uploaded row yet.
-				if errors.Is(err, catalog.ErrNotFound) || !yield(row.ShardRow, err) {
-					return
-				}
-			}
-		}, terms)
-	}
+// unreadRows selects a range for a cursor. The request has been sent to the owner if there is one.
+func (e *epoch) unreadRows(ctx context.Context, id streamops.CursorID, r Range) chainread.Query {
+	return chainread.Query{Stream: id.Stream, Range: r, Local: true, Shared: true, TermIn: e.termsOf(ctx, id.Stream)}
 }
 
 // recordPull stores the term of the rows before they are delivered, so that AckCursor can tell
@@ -172,16 +187,6 @@ func (b *Broker) recordPull(ctx context.Context, id streamops.CursorID, rows ite
 			}
 		}
 	}
-}
-
-// checkExists returns ErrNoStream if a stream has no row in the bucket or on this disk.
-func (e *epoch) checkExists(ctx context.Context, stream string) error {
-	for _, err := range e.streamRows(ctx, stream, segment.Pos{}, coldload.Bounds{Limit: 1}, streamOptions{}) {
-		if !errors.Is(err, localtier.ErrNotOwner) {
-			return err
-		}
-	}
-	return noStream(stream)
 }
 
 // termsOf returns a function that gives the term for the tokens of a stream's rows in an epoch.
@@ -251,7 +256,7 @@ func (s *Session) ackMirrored(ctx context.Context, id streamops.CursorID, last s
 	} else if err != nil {
 		return next, err
 	}
-	end, err := s.mirroredEnd(ctx, chain)
+	end, err := s.rows.MirroredEnd(ctx, chain)
 	if err != nil {
 		return next, err
 	}
@@ -292,7 +297,7 @@ func (s *Session) ResetCursor(ctx context.Context, id streamops.CursorID, to Pos
 		err = cmp.Or(s.checkAbsorbed(ctx, id.Stream), err)
 	}
 	if errors.Is(err, catalog.ErrNotFound) {
-		err = fmt.Errorf("%w; check the name with strandline streams, or append a row first", noStream(id.Stream))
+		err = fmt.Errorf("%w; check the name with strandline streams, or append a row first", chainread.NoStream(id.Stream))
 	}
 	return next, err
 }
@@ -323,7 +328,7 @@ func (s *Session) checkEndKnown(ctx context.Context, stream string, paused pause
 
 // publishedStableEnd returns streamops.End, unless that could pass a row of an open transaction.
 func (e *epoch) publishedStableEnd(ctx context.Context, stream string) (segment.Pos, error) {
-	if !mayBePartition(stream) {
+	if !chainread.MayBePartition(stream) {
 		return streamops.End, nil
 	}
 	st, err := e.catalog.Stream(ctx, stream)
@@ -332,7 +337,7 @@ func (e *epoch) publishedStableEnd(ctx context.Context, stream string) (segment.
 	} else if err != nil {
 		return segment.Pos{}, err
 	}
-	open, _, err := e.firstOpenRow(ctx, stream, segment.Pos{}, st.Last)
+	open, _, err := e.localView().FirstOpenRow(ctx, stream, segment.Pos{}, st.Last)
 	return cmp.Or(open, st.Last.Next()), err
 }
 

@@ -2,7 +2,9 @@ package broker
 
 import (
 	"context"
+	"errors"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
@@ -11,7 +13,7 @@ import (
 
 // mayHaveTransactions reports false if it cannot tell.
 func (b *Broker) mayHaveTransactions(ctx context.Context, stream string) bool {
-	if partition, err := b.isPartition(ctx, stream); err != nil || !partition {
+	if partition, err := b.rows.IsPartition(ctx, stream); err != nil || !partition {
 		return false
 	}
 	if b.outcomes.Cached().Used() {
@@ -59,15 +61,21 @@ func (s *Session) skipTrailing(ctx context.Context, id streamops.CursorID) {
 	if err != nil {
 		return
 	}
-	commits, terms := commitFilter{broker: s.Broker}, s.termsOf(ctx, id.Stream)
-	for range commits.rows(ctx, Range{From: at.From, Token: at.Token, Limit: 1}, s.unreadRows(ctx, id, terms)) {
+	q := s.unreadRows(ctx, id, Range{From: at.From, Token: at.Token, Limit: 1})
+	read, hasRow := s.localView().NewRead(q), false
+	err = read.Run(ctx, func(Row, error) bool {
+		hasRow = true
+		return false
+	})
+	if hasRow || err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return
 	}
+	aborted := read.LastAborted()
 	// Passing a takeover that the consumer has not seen would hide it from streamops.BareAck.
-	if epoch, term := at.Pulled(); terms(epoch) > term || commits.skipped.Epoch == epoch && commits.skipped.Term > term {
+	if epoch, term := at.Pulled(); q.TermIn(epoch) > term || aborted.Epoch == epoch && aborted.Term > term {
 		return
 	}
-	s.skipAborted(ctx, id, at, commits.skipped)
+	s.skipAborted(ctx, id, at, aborted)
 }
 
 // skipAborted moves a cursor past the aborted rows up to last, or past cleaned ones if that is zero.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/dbsession"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/server/access"
@@ -49,7 +50,7 @@ func (e *epoch) checkTrimmer(ctx context.Context, stream string) error {
 	if err := segment.CheckStream(stream); err != nil || e.trimmer != nil {
 		return err
 	}
-	return cmp.Or(e.servedElsewhere(ctx, stream), ErrCannotDelete)
+	return cmp.Or(e.localView().ServedElsewhere(ctx, stream), ErrCannotDelete)
 }
 
 func (s *Session) checkDelete(ctx context.Context, stream string) error {
@@ -98,7 +99,7 @@ func (s *Session) Trim(ctx context.Context, stream string, below Position, o Del
 	})
 	change.finish(ctx)
 	out.Receipt = receipt.id
-	return out, asNoStream(stream, err)
+	return out, chainread.AsNoStream(stream, err)
 }
 
 // trim first tries within the published rows. That needs no owner, because it changes the result
@@ -152,7 +153,7 @@ func (s *Session) TrimBefore(ctx context.Context, stream string, t time.Time, o 
 	})
 	change.finish(ctx)
 	out.Receipt = receipt.id
-	return out, s.mentionStranded(ctx, stream, asNoStream(stream, err))
+	return out, s.mentionStranded(ctx, stream, chainread.AsNoStream(stream, err))
 }
 
 // Delete permanently deletes every row of a stream that was acknowledged before the call.
@@ -223,7 +224,7 @@ func (d *streamDeletion) deletePublished(ctx context.Context) error {
 		d.change.attempted, d.change.err = true, nil
 		return err
 	}
-	return d.change.note(asNoStream(d.name, err))
+	return d.change.note(chainread.AsNoStream(d.name, err))
 }
 
 // isRepeat reports whether the delete has found no row that a recorded one had not deleted.

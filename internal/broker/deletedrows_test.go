@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
@@ -74,7 +75,7 @@ func TestSlowFollowerOfAPrefixGetsNoDeletedRows(t *testing.T) {
 				w.Write("wf/new", localtier.AckShared, 1, 8)
 				synctest.Wait()
 				removals["delete"](x, owner, segment.Pos{})
-				time.Sleep(broker.TrimCheckEvery)
+				time.Sleep(chainread.TrimCheckEvery)
 			}
 			return nil
 		}))

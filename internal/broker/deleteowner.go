@@ -15,9 +15,6 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// ErrUnpublished means that a shard may have acknowledged rows that a delete or a read would miss.
-var ErrUnpublished = errors.New("a shard may have unpublished rows")
-
 // holder is who may have a chain's unpublished rows.
 type holder struct {
 	chain segment.Chain
@@ -69,7 +66,7 @@ func (s *Session) endedCleanly(ctx context.Context, _ *catalog.ChainRow, h holde
 // recordedNoRows is the rule for requests that delete nothing. It relies on the owner's claim and
 // marks, and leaves mirrored rows to the caller.
 func (s *Session) recordedNoRows(ctx context.Context, row *catalog.ChainRow, h holder) (bool, error) {
-	if h.leased || !s.leftNoRows(ctx, row) {
+	if h.leased || !s.rows.LeftNoRows(ctx, row) {
 		return false, nil
 	}
 	mayResume, err := stranded.MayResume(ctx, s.catalog, row) // a claim omits the rows of Kafka's acks=1

@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/dbsession"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -34,7 +35,7 @@ func (s *Session) pause(ctx context.Context, names []string, prefix bool) (_ pau
 		if err == nil {
 			return s.registrations(shards), resume, nil
 		}
-		if !Moved(err) && !errors.Is(err, localtier.ErrClosed) {
+		if !chainread.Moved(err) && !errors.Is(err, localtier.ErrClosed) {
 			return nil, nil, fmt.Errorf("nothing was changed, because pending rows could not be uploaded: %w", err)
 		}
 	}

@@ -101,8 +101,7 @@ func inLiveRange(ctx context.Context, cat catalog.Catalog, stream string, pos se
 }
 
 func (b *Broker) findLiveRow(ctx context.Context, c segment.Chain) (liveRow, error) {
-	published := ShardSource{Cold: b.reader, Catalog: b.catalog}
-	for row, err := range published.RowsWithin(ctx, c, 0, coldload.Bounds{Limit: 1}) {
+	for row, err := range b.reader.ScanWithin(ctx, c, 0, coldload.Bounds{Limit: 1}) {
 		return liveRow{stream: row.Stream, pos: segment.Pos{Epoch: row.Epoch, Seq: row.Seq}}, err
 	}
 	return liveRow{none: true}, nil

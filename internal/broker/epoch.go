@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -153,24 +151,4 @@ func (e *epoch) shardsIn(ctx context.Context, number segment.Epoch) (uint32, err
 		return 0, fmt.Errorf("%w: there is no epoch %d, see strandline topology show", ErrInvalid, number)
 	}
 	return n, nil
-}
-
-// servedElsewhere returns a *localtier.NotOwnerError if another process has a lease on the stream's
-// shard and an address.
-func (e *epoch) servedElsewhere(ctx context.Context, stream string) error {
-	n, err := e.shardsIn(ctx, e.number)
-	if err != nil || n == 0 {
-		return err
-	}
-	c := segment.Chain{Epoch: e.number, Shard: segment.ShardOf(stream, n)}
-	row, err := e.catalog.Chain(ctx, c)
-	switch {
-	case errors.Is(err, catalog.ErrNotFound):
-		return nil
-	case err != nil:
-		return err
-	case row.Closed || row.Address == "" || row.LeaseEnd.Before(time.Now()):
-		return nil
-	}
-	return &localtier.NotOwnerError{Stream: stream, Shard: c.Shard, Owner: row.Address}
 }

@@ -249,7 +249,7 @@ func (e *erasing) unseenRows(ctx context.Context) (unseen []streamops.Unchecked,
 		return nil, err
 	}
 	unseen = append(unseen, quarantined...)
-	err = e.checkPrefixLosses(ctx, segment.Pos{}, segment.Pos{}, selects)
+	err = e.localView().CheckPrefixLosses(ctx, segment.Pos{}, segment.Pos{}, selects)
 	if errors.Is(err, coldload.ErrLost) {
 		return append(unseen, streamops.Unchecked{Rows: 1, Reason: err.Error()}), nil
 	}

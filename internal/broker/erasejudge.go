@@ -10,6 +10,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/streams/erasure"
 )
 
@@ -65,7 +66,7 @@ func (e *erasing) checkSelectionExists(ctx context.Context) error {
 		return nil
 	}
 	if e.q.Stream != "" {
-		return e.unlessErasedBefore(ctx, noStream(e.q.Stream), e.selection)
+		return e.unlessErasedBefore(ctx, chainread.NoStream(e.q.Stream), e.selection)
 	}
 	if e.q.Prefix == nil || *e.q.Prefix == "" {
 		return nil

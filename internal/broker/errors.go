@@ -5,14 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
-	"github.com/strandline/strandline/segment"
 )
 
 // The broker's own error kinds. Errors of the writer, reader and catalog pass through unchanged.
@@ -27,23 +26,12 @@ var (
 	ErrCannotDelete = errors.New("this server cannot delete rows; send the request to a writer")
 )
 
-// ErrNoStream means that a stream has no row. It also matches catalog.ErrNotFound.
-var ErrNoStream error = noStreamError{}
-
-type noStreamError struct{}
-
-func (noStreamError) Error() string { return "no such stream" }
-func (noStreamError) Unwrap() error { return catalog.ErrNotFound }
-
-func noStream(name string) error { return fmt.Errorf("stream %q: %w", name, ErrNoStream) }
-
-// asNoStream rewords the catalog's error for a missing stream, and returns other errors unchanged.
-func asNoStream(name string, err error) error {
-	if errors.Is(err, catalog.ErrNotFound) {
-		return noStream(name)
-	}
-	return err
-}
+// The error kinds of chainread that a session's methods return.
+var (
+	ErrNoStream        = chainread.ErrNoStream
+	ErrUnpublished     = chainread.ErrUnpublished
+	ErrOpenTransaction = chainread.ErrOpenTransaction
+)
 
 // UnreachableError means that a request could not be delivered to the shard's owner.
 type UnreachableError struct {
@@ -76,35 +64,12 @@ func (e *UnreachableError) Error() string {
 	return fmt.Sprintf("cannot forward to the owner %s: %v; retry, or see strandline status", e.Owner, e.Cause)
 }
 
-// OwnerError is an owner's refusal of a forwarded request.
-type OwnerError struct {
-	Code       string // the stable code, such as "backpressure"
-	Message    string
-	RetryAfter time.Duration
-	From       segment.Pos // the first position that remains, if the rows were deleted
-}
-
-func (e *OwnerError) Error() string { return fmt.Sprintf("%s (%s)", e.Message, e.Code) }
-
-// Moved reports whether a request had no effect and may succeed at the shard's next owner.
-func Moved(err error) bool {
-	var over *localtier.EpochError
-	//nolint:errorlint // a wrapped ErrClosed can follow a write
-	return err == localtier.ErrClosed || errors.Is(err, localtier.ErrNotOwner) || errors.As(err, &over)
-}
-
 // Rejected reports whether a request was refused before anything was written, for a reason that passes.
 func Rejected(err error) bool {
 	if failed, ok := errors.AsType[*UnreachableError](err); ok {
 		return failed.Undelivered
 	}
-	return Moved(err) || IsAny(err, ErrBusy, access.ErrOverQuota, localtier.ErrBackpressure, localtier.ErrDiskFull, wal.ErrBackpressure, wal.ErrFull)
-}
-
-// LogStopped reports whether a local log no longer serves rows, so that the bucket has all there is.
-func LogStopped(err error) bool {
-	return IsAny(err, localtier.ErrNotOwner, localtier.ErrFenced, localtier.ErrLeaseLost, localtier.ErrClosed, localtier.ErrHalted,
-		localtier.ErrChainClosed, localtier.ErrRolledBack, wal.ErrClosed)
+	return chainread.Moved(err) || IsAny(err, ErrBusy, access.ErrOverQuota, localtier.ErrBackpressure, localtier.ErrDiskFull, wal.ErrBackpressure, wal.ErrFull)
 }
 
 // IsOutage reports whether the catalog or the bucket did not respond.
@@ -116,8 +81,3 @@ func IsOutage(err error) bool {
 func IsAny(err error, kinds ...error) bool {
 	return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
 }
-
-// MaxTurns bounds how often a read goes back to the bucket because a local segment was deleted.
-const MaxTurns = 10
-
-var errTooManyTurns = fmt.Errorf("%w: local segments were deleted during the read; try again", catalog.ErrUnavailable)

@@ -6,10 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/server/memlimit"
-	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -32,8 +31,7 @@ const (
 // feeds is the page cache of a broker.
 type feeds struct {
 	mu       sync.Mutex // also guards the mutable fields of each feed, page and load
-	catalog  catalog.Catalog
-	erasures *erasure.Cache
+	rows     *chainread.Reader
 	pace     *followPace
 	byKey    map[string]*feed
 	order    list.List // of loaded pages, oldest first
@@ -86,7 +84,7 @@ type page struct {
 	chain segment.Chain
 	term  segment.Term
 	rows  []pageRow
-	tags  []rowTag // of rows, up to the last that has one
+	tags  []chainread.Tag // of rows, up to the last that has one
 	data  []byte
 	err   error
 
@@ -109,8 +107,8 @@ func (p *page) token(seq segment.Seq) segment.Token {
 }
 
 func (p *page) add(format Format, row *Row, before *txn.View) {
-	if tag := tagOf(&row.ShardRow, before); tag.number != 0 {
-		p.tags = append(append(p.tags, make([]rowTag, len(p.rows)-len(p.tags))...), tag)
+	if tag := chainread.TagOf(&row.ShardRow, before); tag != (chainread.Tag{}) {
+		p.tags = append(append(p.tags, make([]chainread.Tag, len(p.rows)-len(p.tags))...), tag)
 	}
 	start := len(p.data)
 	p.data = format.Append(p.data, row)

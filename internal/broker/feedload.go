@@ -133,7 +133,7 @@ func (l *load) enterEpoch(ctx context.Context, epoch segment.Epoch) (err error) 
 	if l.chain, err = l.src.chain(ctx, epoch); err != nil {
 		return err
 	}
-	l.term, err = absorbedTerm(ctx, l.feed.cache.catalog, l.chain)
+	l.term, err = absorbedTerm(ctx, l.feed.cache.rows.Catalog, l.chain)
 	return err
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -13,7 +14,7 @@ import (
 type feedTrims struct {
 	lock     chan struct{} // held during queries
 	loadedAt time.Time
-	deleted  *deletedRows // as of loadedAt
+	deleted  *chainread.DeletedRows // as of loadedAt
 }
 
 // isLive reports whether no trim, delete, erasure or retention up to the given time affects a page.
@@ -33,9 +34,9 @@ func (f *feed) isLive(ctx context.Context, p *page, at time.Time) (bool, error) 
 		return true, nil
 	}
 	if t.loadedAt.Before(at) {
-		t.loadedAt, t.deleted = time.Now(), newDeletedRows(f.cache.catalog, f.cache.erasures)
+		t.loadedAt, t.deleted = time.Now(), f.cache.rows.NewDeletedRows()
 	}
-	if deleted, err := t.deleted.hasAny(ctx, p.chain, p.rows[0].seq, p.eachRow); deleted || err != nil {
+	if deleted, err := t.deleted.HasAny(ctx, p.chain, p.rows[0].seq, p.eachRow); deleted || err != nil {
 		return false, err
 	}
 	f.cache.mu.Lock()

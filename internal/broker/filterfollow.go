@@ -3,6 +3,8 @@ package broker
 import (
 	"context"
 	"time"
+
+	"github.com/strandline/strandline/internal/chainread"
 )
 
 // filteredSink passes a follower's matching rows on. It takes them in plainFormat, so that all followers
@@ -10,7 +12,7 @@ import (
 type filteredSink struct {
 	Sink
 	ctx    context.Context
-	filter *rowFilter
+	filter *chainread.RowFilter
 	left   int       // matches until the limit
 	heard  time.Time // when the client last got a heartbeat, or a flush with rows
 	unsent bool      // a row has matched since then
@@ -21,11 +23,11 @@ func (*filteredSink) Format() Format { return plainFormat() }
 func (s *filteredSink) Shared(e Encoded) error { return e.eachPlainRow(s.Row) }
 
 func (s *filteredSink) Row(row *Row) error {
-	keep, err := s.filter.keeps(s.ctx, &row.ShardRow, row.Term)
+	keep, err := s.filter.Keeps(s.ctx, &row.ShardRow, row.Term)
 	switch {
 	case err != nil:
 		return err
-	case s.filter.reportDue():
+	case s.filter.ReportDue():
 		return s.Flush()
 	case !keep:
 		return nil
@@ -48,12 +50,12 @@ func (s *filteredSink) Flush() error {
 	if time.Since(s.heard) >= HeartbeatEvery/2 {
 		return s.Heartbeat()
 	}
-	s.filter.report()
+	s.filter.Report()
 	return s.Sink.Flush()
 }
 
 func (s *filteredSink) Heartbeat() error {
-	s.filter.report()
+	s.filter.Report()
 	s.heard = time.Now()
 	return s.Sink.Heartbeat()
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"iter"
 
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -25,25 +26,21 @@ type lastMatches struct {
 	end         segment.Token // the last row of the range, or zero
 }
 
-// readFiltered is Read for a range with a filter.
-func (s *Session) readFiltered(ctx context.Context, stream string, r Range) (Origin, iter.Seq2[Row, error]) {
-	all := r.unfiltered()
-	if r.FromEnd && r.Tail > 0 {
-		found, err := s.findLastMatches(ctx, stream, r)
-		if err != nil {
-			return found.origin, failed(err)
-		}
-		if found.count == 0 {
-			return found.origin, func(func(Row, error) bool) {}
-		}
-		all.FromEnd, all.Tail, all.From, all.To, all.Token = false, 0, found.first.Pos(), found.last.Pos(), nil
-		if found.first.Term != 0 {
-			all.Token = &found.first
-		}
-		r.Limit = min(cmp.Or(r.Limit, found.count), found.count)
+// readLastMatches is Read for a tail with a filter.
+func (s *Session) readLastMatches(ctx context.Context, stream string, r Range) (Origin, iter.Seq2[Row, error]) {
+	found, err := s.findLastMatches(ctx, stream, r)
+	if err != nil {
+		return found.origin, failed(err)
 	}
-	origin, rows := s.Read(ctx, stream, all)
-	return origin, s.filterRows(ctx, r.Filter, r.Limit, rows)
+	if found.count == 0 {
+		return found.origin, func(func(Row, error) bool) {}
+	}
+	r.FromEnd, r.Tail, r.From, r.To, r.Token = false, 0, found.first.Pos(), found.last.Pos(), nil
+	if found.first.Term != 0 {
+		r.Token = &found.first
+	}
+	r.Limit = min(cmp.Or(r.Limit, found.count), found.count)
+	return s.Read(ctx, stream, r)
 }
 
 // seekLastMatches replaces the tail of a filtered follow with a position.
@@ -54,7 +51,7 @@ func (s *Session) seekLastMatches(ctx context.Context, stream string, r *Range) 
 		published.Published = true
 		found, err = s.findLastMatches(ctx, stream, published)
 	}
-	if err != nil && !IsAbsent(err) {
+	if err != nil && !chainread.IsAbsent(err) {
 		return err
 	}
 	before := found.end
@@ -73,7 +70,8 @@ func (s *Session) seekLastMatches(ctx context.Context, stream string, r *Range) 
 }
 
 func (s *Session) findLastMatches(ctx context.Context, stream string, r Range) (found lastMatches, _ error) {
-	f, window := s.newRowFilter(r.Filter), r.unfiltered()
+	f, window := s.rows.NewRowFilter(r.Filter), r
+	window.Filter, window.Limit, window.Borrow = nil, 0, true
 	window.Tail = max(firstMatchWindow, min(r.Tail, maxMatchWindow))
 	for searched := (segment.Pos{}); ; {
 		origin, rows := s.Read(ctx, stream, window)
@@ -105,7 +103,7 @@ type matchWindow struct {
 }
 
 // searchWindow finds the last n matches among rows, except the one that was searched already.
-func searchWindow(ctx context.Context, f *rowFilter, rows iter.Seq2[Row, error], searched segment.Pos, n int) (w matchWindow, err error) {
+func searchWindow(ctx context.Context, f *chainread.RowFilter, rows iter.Seq2[Row, error], searched segment.Pos, n int) (w matchWindow, err error) {
 	var row Row
 	for row, err = range rows {
 		if err != nil {
@@ -117,7 +115,7 @@ func searchWindow(ctx context.Context, f *rowFilter, rows iter.Seq2[Row, error],
 		if w.rows++; w.last.Pos() == searched {
 			continue
 		}
-		keep, err := f.keeps(ctx, &row.ShardRow, row.Term)
+		keep, err := f.Keeps(ctx, &row.ShardRow, row.Term)
 		if err != nil {
 			return w, err
 		}

@@ -173,9 +173,9 @@ func (f *flushing) callOwner(ctx context.Context, owner string, rows []catalog.C
 func (f *flushing) checkUnserved(ctx context.Context, rows []catalog.ChainRow) error {
 	for _, row := range rows {
 		// Only a claim confirms a flush. A static writer of an older release keeps no mark.
-		if shard, err := f.peers.broker.withClaim(ctx, &row); err != nil {
+		if shard, err := f.peers.broker.rows.WithClaim(ctx, &row); err != nil {
 			return err
-		} else if shard.Published() && !f.peers.broker.mayHaveMirrored(ctx, row.Chain) {
+		} else if shard.Published() && !f.peers.broker.rows.MayHaveMirrored(ctx, row.Chain) {
 			continue
 		}
 		if f.requires(ctx, strings.TrimSuffix(row.Address, "/")) {

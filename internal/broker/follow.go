@@ -8,10 +8,11 @@ import (
 	"math"
 	"time"
 
+	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -38,10 +39,7 @@ var errLimit = errors.New("the follower wants no more rows")
 // nil once r.Limit rows are sent, and leaves the last Flush to the caller. It fails with
 // coldload.ErrDeleted if the stream is deleted meanwhile, or has been since the row that r resumes after.
 func (s *Session) Follow(ctx context.Context, stream string, r Range, out Sink) error {
-	if err := cmp.Or(s.AuthorizeStream(access.View, stream), CheckReadable(stream)); err != nil {
-		return err
-	}
-	if err := s.checkUndone(ctx, stream, lastSeen(r.From, r.Token)); err != nil {
+	if err := s.checkStreamRead(ctx, stream, &r); err != nil {
 		return err
 	}
 	src := &streamSource{s.epoch, stream}
@@ -52,7 +50,7 @@ func (s *Session) Follow(ctx context.Context, stream string, r Range, out Sink) 
 		}
 		resume = &Range{From: r.From, Start: r.Start}
 	}
-	if err := s.checkStreamLosses(ctx, stream, r.From, r.To); err != nil {
+	if err := s.localView().CheckLosses(ctx, &chainread.Query{Stream: stream, Range: r}); err != nil {
 		return err
 	}
 	return s.follow(ctx, src, &r, out, resume)
@@ -62,13 +60,10 @@ func (s *Session) Follow(ctx context.Context, stream string, r Range, out Sink) 
 // of a closed chain.
 func (s *Session) FollowShard(ctx context.Context, ref ShardRef, r Range, out Sink) error {
 	c := s.Chain(ref)
-	if err := cmp.Or(s.Authorize(access.View), r.checkWithin(c)); err != nil {
+	if err := s.checkShardRead(ctx, c, &r); err != nil {
 		return err
 	}
-	if err := s.checkUndoneInShard(ctx, c.Shard, lastSeen(r.From, r.Token)); err != nil {
-		return err
-	}
-	if err := s.checkShardLosses(ctx, c); err != nil {
+	if err := s.localView().CheckLosses(ctx, &chainread.Query{Chain: c}); err != nil {
 		return err
 	}
 	return s.follow(ctx, &chainSource{s.epoch, c}, &r, out, nil)
@@ -84,7 +79,7 @@ func (s *Session) seekFollower(ctx context.Context, src source, r *Range) error 
 		return s.seekLastMatches(ctx, src.stream(), r)
 	}
 	if !s.seekAtOwner(ctx, src, r) {
-		_, err = s.seekEnd(ctx, src.stream(), r, true)
+		_, err = s.localView().SeekEnd(ctx, src.stream(), r, true)
 	}
 	return err
 }
@@ -96,7 +91,7 @@ type follower struct {
 	out  Sink
 	feed *feed
 
-	commits commitFilter
+	commits chainread.Commits
 	before  *txn.View // the outcomes when the round began
 
 	mirrored *mirrorWatch
@@ -133,7 +128,7 @@ type follower struct {
 func (s *Session) follow(ctx context.Context, src source, r *Range, out Sink, resume *Range) error {
 	left := cmp.Or(r.Limit, math.MaxInt)
 	if r.Filter != nil {
-		out, left = &filteredSink{Sink: out, ctx: ctx, filter: s.newRowFilter(r.Filter), left: left, heard: time.Now()}, math.MaxInt
+		out, left = &filteredSink{Sink: out, ctx: ctx, filter: s.rows.NewRowFilter(r.Filter), left: left, heard: time.Now()}, math.MaxInt
 	}
 	defer s.tips.hold(src.key())()
 	feed, leave := s.feeds.join(src.key(), out.Format(), s.opts.Stopping)
@@ -141,18 +136,18 @@ func (s *Session) follow(ctx context.Context, src source, r *Range, out Sink, re
 	now := time.Now()
 	f := &follower{
 		Session: s, src: src, out: out, feed: feed, began: now, flushed: now,
-		since: r.Since, minTime: r.bounds().MinTime(), left: left, pos: r.From, claim: r.Start,
-		resumed: r.From != segment.Pos{}, commits: commitFilter{broker: s.Broker},
+		since: r.Since, minTime: coldload.Bounds{Since: r.Since}.MinTime(), left: left, pos: r.From, claim: r.Start,
+		resumed: r.From != segment.Pos{}, commits: s.rows.NewCommits(),
 	}
 	f.mirrored = s.mirrorTails.watch(src.stream())
-	defer f.mirrored.close()
+	defer f.mirrored.Stop()
 	if r.Token != nil {
 		f.claim, f.sent = r.Token, r.Token.Pos()
 	}
 	var release func()
-	ctx, f.deletes, release = s.deletes.watch(ctx, src.stream(), r.lastReceived())
+	ctx, f.deletes, release = s.deletes.watch(ctx, src.stream(), lastReceived(r))
 	defer release()
-	out.Start(Start{f.findOrigin(ctx), resume})
+	out.Start(Start{Origin: f.findOrigin(ctx), Resume: resume})
 	ctx, end := feed.untilStop(ctx)
 	defer end()
 	if err := f.run(ctx); !errors.Is(err, errLimit) {
@@ -172,7 +167,7 @@ func (f *follower) findOrigin(ctx context.Context) Origin {
 	if l := f.relay(ctx); l != nil {
 		return Origin{Chain: l.chain, Term: l.term, Owner: l.owner}
 	}
-	origin, _ := f.chainOrigin(ctx, c, segment.Pos{})
+	origin := f.rows.ChainOrigin(ctx, c)
 	return origin
 }
 
@@ -197,7 +192,7 @@ func (f *follower) run(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
-		case held && err == nil, errors.Is(err, errReread):
+		case held && err == nil, errors.Is(err, chainread.ErrReread):
 			continue
 		case err == nil, awaitsRegistration(err):
 			f.failing = time.Time{}
@@ -228,7 +223,7 @@ func (f *follower) sendRound(ctx context.Context) (fromOwner bool, err error) {
 		if err = f.sendLocal(ctx, log); err == nil && l != nil && f.log == log {
 			err = f.sendLive(ctx, l)
 		}
-		if !LogStopped(err) {
+		if !chainread.LogStopped(err) {
 			return f.log == log, err
 		}
 	}
@@ -254,7 +249,7 @@ func (f *follower) sendRow(ctx context.Context, row *Row) error {
 		f.pos = pos.Next()
 		return nil
 	}
-	if ok, err := f.admit(ctx, row.Stream, tagOf(&row.ShardRow, f.before), row.Token(), false); !ok {
+	if ok, err := f.admit(ctx, row.Stream, chainread.TagOf(&row.ShardRow, f.before), row.Token(), false); !ok {
 		return err
 	}
 	f.accepted, f.buffered = true, true

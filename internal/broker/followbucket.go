@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/streams/forgotten"
 	"github.com/strandline/strandline/segment"
 )
@@ -15,7 +16,7 @@ import (
 // sendPublished sends the rows in the bucket, up to the tip as of the last poll, or as of now if fresh.
 func (f *follower) sendPublished(ctx context.Context, fresh bool) error {
 	err := f.sendToTip(ctx, fresh)
-	for range MaxTurns {
+	for range chainread.MaxTurns {
 		if !errors.Is(err, catalog.ErrNotFound) || !f.src.mayBeCreated() {
 			break
 		}
@@ -63,9 +64,9 @@ func (f *follower) sendToTip(ctx context.Context, fresh bool) error {
 }
 
 // liveAt is the time up to which a page must reflect trims: the start of the request, or
-// TrimCheckEvery ago if that is later.
+// chainread.TrimCheckEvery ago if that is later.
 func (f *follower) liveAt() time.Time {
-	if at := time.Now().Add(-TrimCheckEvery); at.After(f.began) {
+	if at := time.Now().Add(-chainread.TrimCheckEvery); at.After(f.began) {
 		return at
 	}
 	return f.began
@@ -131,7 +132,7 @@ func (f *follower) sendPage(ctx context.Context, p *page) error {
 		}
 	}
 	if stop != nil {
-		if p.load != nil && errors.Is(stop, errReread) {
+		if p.load != nil && errors.Is(stop, chainread.ErrReread) {
 			f.feed.discard(p.load)
 		}
 		return stop

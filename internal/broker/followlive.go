@@ -13,7 +13,7 @@ import (
 // sendLive sends a feed's new rows as they arrive. It returns nil when the follower needs another
 // round, because the source has ended or the follower has fallen behind a local one.
 func (f *follower) sendLive(ctx context.Context, l *live) error {
-	f.mirrored.close()
+	f.mirrored.Stop()
 	for {
 		var err error
 		switch step := l.stepAt(f.pos); {

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -16,7 +17,7 @@ func (f *follower) sendLocal(ctx context.Context, log Log) error {
 			return err
 		}
 	}
-	for range MaxTurns {
+	for range chainread.MaxTurns {
 		_, next, err := log.Span(ctx)
 		if err != nil {
 			return err
@@ -37,7 +38,7 @@ func (f *follower) sendLocal(ctx context.Context, log Log) error {
 			return nil
 		}
 	}
-	return errTooManyTurns
+	return chainread.ErrTooManyTurns
 }
 
 // sendBefore sends the log's rows before next.
@@ -51,8 +52,9 @@ func (f *follower) sendBefore(ctx context.Context, log Log, next segment.Seq) er
 			f.claim = new(log.token(max(f.sent.Seq, f.pos.Seq-1)))
 		}
 	}()
-	trims := trimFilter{catalog: f.catalog, erasures: f.erasures, chain: log.chain, strict: f.src.failsOnTrim(), fromStart: !f.hasPosition()}
-	return f.sendIn(ctx, log.term, trims.apply(ctx, f.src.local(ctx, log, f.pos.Seq, next-1)))
+	trims := f.rows.NewTrimFilter(log.chain)
+	trims.Strict, trims.FromStart = f.src.failsOnTrim(), !f.hasPosition()
+	return f.sendIn(ctx, log.term, trims.Apply(ctx, log.disk().Rows(ctx, f.src.stream(), f.pos.Seq, next-1)))
 }
 
 // enterLog moves the follower to a log, after sending what the bucket has. It leaves f.log

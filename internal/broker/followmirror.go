@@ -64,11 +64,12 @@ func (f *follower) sendMirrored(ctx context.Context, tail *mirrorTail) error {
 		}
 		f.pos = first
 	}
-	trims := trimFilter{catalog: f.catalog, erasures: f.erasures, chain: tail.chain, strict: f.src.failsOnTrim()}
+	trims := f.rows.NewTrimFilter(tail.chain)
+	trims.Strict = f.src.failsOnTrim()
 	if tail.liveAt.After(f.began) {
-		trims.liveAt = tail.liveAt
+		trims.LiveAt = tail.liveAt
 	}
-	if err := f.sendIn(ctx, tail.term, trims.apply(ctx, tail.rows(f.src.stream(), f.pos.Seq))); err != nil {
+	if err := f.sendIn(ctx, tail.term, trims.Apply(ctx, tail.rows(f.src.stream(), f.pos.Seq))); err != nil {
 		return err
 	}
 	f.pos = tail.pos(tail.next)

@@ -31,8 +31,6 @@ type source interface {
 	mayBeCreated() bool
 	// published yields the bucket's rows from a position up to before. It may omit rows older than since.
 	published(ctx context.Context, from, before segment.Pos, since time.Time) iter.Seq2[coldload.ShardRow, error]
-	// local yields a log's rows between two seqs, inclusive.
-	local(ctx context.Context, log Log, from, to segment.Seq) iter.Seq2[coldload.ShardRow, error]
 	// failsOnTrim is whether a trimmed row ends the follow; otherwise it is omitted.
 	failsOnTrim() bool
 	// check validates a token against the history.
@@ -71,10 +69,6 @@ func (s *streamSource) tip(ctx context.Context) (tip, error) {
 func (s *streamSource) published(ctx context.Context, from, before segment.Pos, since time.Time) iter.Seq2[coldload.ShardRow, error] {
 	before.Seq--
 	return ofStream(s.name, s.reader.RowsWithin(ctx, s.name, from, coldload.Bounds{To: before, Since: since}))
-}
-
-func (s *streamSource) local(ctx context.Context, log Log, from, to segment.Seq) iter.Seq2[coldload.ShardRow, error] {
-	return log.epoch.diskRows(ctx, s.name, from, to)
 }
 
 func (s *streamSource) check(ctx context.Context, tok segment.Token) error {
@@ -147,10 +141,6 @@ func (s *chainSource) published(ctx context.Context, from, before segment.Pos, s
 			}
 		}
 	}
-}
-
-func (s *chainSource) local(ctx context.Context, log Log, from, to segment.Seq) iter.Seq2[coldload.ShardRow, error] {
-	return localShardRows(ctx, log.epoch.writer, s.of, from, to)
 }
 
 func (s *chainSource) check(ctx context.Context, tok segment.Token) error {

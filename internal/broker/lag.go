@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
@@ -90,11 +91,10 @@ func (e *epoch) markLocalRowsElsewhere(ctx context.Context, streams map[string]*
 	for name, s := range streams {
 		chain := e.ChainOf(name)
 		if _, known := complete[chain]; !known {
-			origin, _ := e.chainOrigin(ctx, chain, segment.Pos{})
-			complete[chain] = e.needsNoOwner(origin)
+			complete[chain] = e.rows.NeedsNoOwner(e.rows.ChainOrigin(ctx, chain))
 		}
 		// Groups do not fetch local rows.
-		s.Tail.Failed = s.Tail.Failed || !complete[chain] && !mayBePartition(name)
+		s.Tail.Failed = s.Tail.Failed || !complete[chain] && !chainread.MayBePartition(name)
 	}
 }
 
@@ -103,7 +103,7 @@ func (l Log) readTail(ctx context.Context, s *streamops.Backlog, from segment.Se
 	if from = max(from, first); err != nil || from >= next {
 		return err
 	}
-	for row, err := range l.epoch.diskRows(ctx, s.Stream, from, next-1) {
+	for row, err := range l.disk().Rows(ctx, s.Stream, from, next-1) {
 		if err != nil {
 			return err
 		}

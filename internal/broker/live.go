@@ -10,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/segment"
 )
@@ -185,7 +186,7 @@ func (b *Broker) fillFromLog(ctx context.Context, l *live, src source) {
 	defer sub.Close()
 	l.start(l.log.term, l.log.pos(first))
 	for atTip := time.Now(); ; {
-		keptUp := time.Since(atTip) < TrimCheckEvery
+		keptUp := time.Since(atTip) < chainread.TrimCheckEvery
 		from, next, ok := sub.wait(ctx)
 		if !ok {
 			l.publish(from)
@@ -197,7 +198,7 @@ func (b *Broker) fillFromLog(ctx context.Context, l *live, src source) {
 			liveAt = atTip
 		}
 		before := b.Outcomes().Cached()
-		for row, err := range src.local(ctx, l.log, from, next-1) {
+		for row, err := range l.log.disk().Rows(ctx, src.stream(), from, next-1) {
 			if err != nil {
 				return
 			}

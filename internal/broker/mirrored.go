@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
-	"github.com/strandline/strandline/segment"
 )
 
 // A shard without local rows can still have mirrored ones. Reads return them, but the catalog's
@@ -18,30 +17,6 @@ import (
 func (b *Broker) Mirrors() bool {
 	table := b.mirror.Table()
 	return table != nil && table.Known() == mirrortable.Enabled
-}
-
-// mirroredEnd returns the token of a chain's last mirrored row, or zero.
-func (b *Broker) mirroredEnd(ctx context.Context, c segment.Chain) (end segment.Token, _ error) {
-	table := b.mirror.Table()
-	if table == nil {
-		return end, nil
-	}
-	extents, err := table.Extents(ctx, c)
-	if err != nil {
-		return end, fmt.Errorf("look up the mirrored rows of shard %d: %w", c.Shard, err)
-	}
-	for _, e := range extents {
-		if e.Next > e.Base {
-			end = segment.Token{Epoch: c.Epoch, Term: e.Term, Seq: e.Next - 1}
-		}
-	}
-	return end, nil
-}
-
-// mayHaveMirrored reports whether a chain has mirrored rows, or that is unknown.
-func (b *Broker) mayHaveMirrored(ctx context.Context, c segment.Chain) bool {
-	end, err := b.mirroredEnd(ctx, c)
-	return err != nil || end.Seq != 0
 }
 
 // mirroredChains returns the first extent of each chain that has mirrored rows, in order.

@@ -66,7 +66,7 @@ func (w *mirrorWatch) tail(ctx context.Context, c segment.Chain) mirrorTail {
 	table := m.source.Table()
 	enabled := table != nil && table.Known() == mirrortable.Enabled
 	if !enabled || c != w.chain {
-		w.close()
+		w.Stop()
 	}
 	if !enabled || c.Epoch == 0 {
 		return mirrorTail{}
@@ -85,7 +85,14 @@ func (w *mirrorWatch) tail(ctx context.Context, c segment.Chain) mirrorTail {
 	return m.byChain[c].tail
 }
 
-func (w *mirrorWatch) close() {
+// Watch implements chainread.MirrorWatch.
+func (w *mirrorWatch) Watch(ctx context.Context, c segment.Chain) <-chan struct{} {
+	w.tail(ctx, c)
+	return w.wake
+}
+
+// Stop ends the interest until the next call of tail.
+func (w *mirrorWatch) Stop() {
 	if w.chain.Epoch == 0 {
 		return
 	}

@@ -2,13 +2,11 @@ package broker
 
 import (
 	"context"
-	"iter"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
-	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
@@ -54,14 +52,8 @@ type Writer interface {
 	Registered(shard segment.Shard) (end segment.ID, replays uint64)
 	Ready() error
 	Term(shard segment.Shard) segment.Term
-	Topics() topic.Log
 
-	Read(ctx context.Context, stream string, from, to segment.Seq) iter.Seq2[segment.Row, error]
-	ReadBorrowed(ctx context.Context, stream string, from, to segment.Seq) iter.Seq2[segment.Row, error]
-	ShardLog
-	Await(ctx context.Context, shard segment.Shard, seq segment.Seq) error
-	StreamEnds(ctx context.Context, shard segment.Shard, from segment.Seq) (ends map[string]segment.Seq, next segment.Seq, err error)
-	LocalShard(ctx context.Context, shard segment.Shard) (first, next segment.Seq, err error)
+	chainread.Disk
 
 	CreateConsumer(ctx context.Context, shard segment.Shard, name string, after segment.Seq) (localtier.ConsumerStatus, error)
 	Ack(ctx context.Context, shard segment.Shard, name string, seq segment.Seq) (localtier.ConsumerStatus, error)
@@ -72,13 +64,10 @@ type Writer interface {
 
 // Reader is the part of a *coldload.Reader that the broker uses.
 type Reader interface {
-	RowsWithin(ctx context.Context, stream string, from segment.Pos, b coldload.Bounds) iter.Seq2[coldload.Row, error]
-	TailStart(ctx context.Context, stream string, from segment.Pos, b coldload.Bounds, n int) (segment.Pos, int, error)
+	chainread.Bucket
 	SplitRefs(ctx context.Context, refs []*catalog.Ref) ([][]catalog.Ref, error)
 	WatchedFrames(ctx context.Context, refs []*catalog.Ref, w records.Watcher) ([][]byte, error)
-	ShardScanner
-	Check(ctx context.Context, stream string, tok segment.Token) error
-	CheckShard(ctx context.Context, shard segment.Shard, tok segment.Token) error
+	Erasures() *erasure.Cache
 }
 
 // Trimmer is the part of streamops.Manager.Trimmer that deletes rows.

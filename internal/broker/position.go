@@ -5,10 +5,7 @@ import (
 	"math"
 	"strconv"
 	"strings"
-	"time"
 
-	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -56,34 +53,6 @@ func ParseAfter(name, text string, epoch segment.Epoch) (Position, error) {
 	return Position{Pos: segment.Pos{Epoch: epoch, Seq: segment.Seq(seq)}, Bare: !hasEpoch}, nil
 }
 
-// Range selects the rows of a read or a follow. The zero value selects all.
-type Range struct {
-	From, To segment.Pos // inclusive; zero is no bound
-	// Token is the token that From was derived from. A read fails if the log diverged before it.
-	Token *segment.Token
-	// Resumed means that the caller claims to have seen the position before From; see checkResume.
-	Resumed bool
-	// Start replaces Token for a follower that has received no row yet. If the log diverged before
-	// it, the follower starts at that point instead of failing.
-	Start *segment.Token
-	Limit int // rows; 0 is no limit
-	// Rows before Since, and from Until on, are omitted. The zero time is no bound.
-	Since, Until time.Time
-	// FromEnd starts Tail rows before the end of a stream.
-	FromEnd bool
-	Tail    int
-	// Filter omits rows by their content. It may be nil.
-	Filter *Filter
-	// Published omits the rows that only a shard's owner has, so that the read needs no owner.
-	Published bool
-	// Borrow means that the caller keeps no row, so none needs to be Owned.
-	Borrow bool
-	// BareFrom and BareTo are the bounds that were given without an epoch; see CheckStreamEpoch.
-	BareFrom, BareTo BareSeq
-
-	watcher *records.Watcher // may be nil
-}
-
 // ParseRange reads the positions of a Range: from and to are inclusive, and after is the position
 // before the first row.
 func ParseRange(from, after, to string, epoch segment.Epoch) (r Range, err error) {
@@ -114,16 +83,12 @@ func ParseRange(from, after, to string, epoch segment.Epoch) (r Range, err error
 }
 
 // lastReceived returns the position of a row that the caller has, or zero.
-func (r *Range) lastReceived() segment.Pos {
+func lastReceived(r *Range) segment.Pos {
 	afterToken := r.Token != nil && r.Token.Pos().Less(r.From)
 	if (r.Resumed || afterToken) && r.From.Seq > 1 {
 		return segment.Pos{Epoch: r.From.Epoch, Seq: r.From.Seq - 1}
 	}
 	return segment.Pos{}
-}
-
-func (r *Range) bounds() coldload.Bounds {
-	return coldload.Bounds{To: r.To, Limit: r.Limit, Since: r.Since, Until: r.Until, Watcher: r.watcher}
 }
 
 func later(a, b segment.Pos) segment.Pos {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
@@ -111,10 +112,10 @@ const countTime = 5 * time.Second
 func (s *Session) countPrefix(ctx context.Context, prefix string, chain segment.Chain, from streamops.ShardPosition) (rows int64, first segment.Seq, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, countTime)
 	defer cancel()
-	_, err := s.newPrefixTail(tailOptions{prefix: prefix, skipExpired: true, onlyCounts: true}, nil, chain, from, eachRow(func(row *Row) bool {
+	_, err := s.newPrefixTail(tailOptions{prefix: prefix, skipExpired: true, onlyCounts: true}, nil, chain, from).run(ctx, func(row *Row, _ *chainread.Read) error {
 		rows, first = rows+1, cmp.Or(first, row.Seq)
-		return true
-	})).run(ctx)
+		return nil
+	})
 	return rows, first, err
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
@@ -135,7 +136,7 @@ func (s *Session) epochEnds(ctx context.Context, prefix string, top *catalog.Top
 	ends := startOfEpoch(top)
 	for i := range ends.Shards {
 		end := &ends.Shards[i]
-		if end.At, err = s.newPrefixTail(tailOptions{prefix: prefix}, nil, ends.Chain(end.Shard), end.At, nil).seekEnd(ctx); err != nil {
+		if end.At, err = s.view().ChainEnd(ctx, ends.Chain(end.Shard), prefix); err != nil {
 			return nil, err
 		}
 	}
@@ -216,13 +217,14 @@ func (f *prefixFollower) lastRows(ctx context.Context, chain segment.Chain, end 
 	for before, seqs := end.Next, segment.Seq(firstSeqs); before > 1 && len(rows) < n; seqs *= growth {
 		from := before - min(seqs, before-1)
 		var found []rowMark
-		t := f.newPrefixTail(o, f.allowed, chain, end.In(end.Term, from), eachRow(func(row *Row) bool {
-			if row.Seq < before {
-				found = append(found[max(len(found)-n, 0):], rowMark{row.Seq, row.Time})
+		_, err := f.newPrefixTail(o, f.allowed, chain, end.In(end.Term, from)).run(ctx, func(row *Row, _ *chainread.Read) error {
+			if row.Seq >= before {
+				return errLimit
 			}
-			return row.Seq < before
-		}))
-		if _, err := t.run(ctx); err != nil && !errors.Is(err, errLimit) {
+			found = append(found[max(len(found)-n, 0):], rowMark{row.Seq, row.Time})
+			return nil
+		})
+		if err != nil && !errors.Is(err, errLimit) {
 			return nil, err
 		}
 		rows, before = append(found, rows...), from
@@ -288,15 +290,14 @@ func (f *prefixFollower) readEpoch(ctx context.Context) (finished bool, _ error)
 func (f *prefixFollower) restartQueues(ctx context.Context) {
 	f.queues.dropAll()
 	for _, from := range f.at.Shards {
-		chain := f.at.Chain(from.Shard)
-		f.queues.start(ctx, chain, func(out tailOutput) *prefixTail { return f.newPrefixTail(f.options, f.allowed, chain, from.At, out) })
+		f.queues.start(ctx, f.newPrefixTail(f.options, f.allowed, f.at.Chain(from.Shard), from.At))
 	}
 }
 
 // sendQueued reports whether the queues had rows. Those that have waited for a slow client are checked again.
 func (f *prefixFollower) sendQueued(ctx context.Context) (hadRows bool, _ error) {
 	batch := f.queues.take(f.left)
-	waited := slices.DeleteFunc(slices.Clone(batch), func(t takenRows) bool { return time.Since(t.queued) < TrimCheckEvery })
+	waited := slices.DeleteFunc(slices.Clone(batch), func(t takenRows) bool { return time.Since(t.queued) < chainread.TrimCheckEvery })
 	deleted, err := f.anyDeleted(ctx, waited)
 	if err != nil {
 		return false, err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
@@ -210,9 +211,7 @@ func (p *prefixPull) matchQueues(ctx context.Context, c *streamops.PrefixCursor,
 	}
 	for _, progress := range held {
 		if p.queues.byChain[progress.Chain] == nil {
-			p.queues.start(ctx, progress.Chain, func(out tailOutput) *prefixTail {
-				return p.askingOwners().newPrefixTail(o, nil, progress.Chain, progress.At, out)
-			})
+			p.queues.start(ctx, p.askingOwners().newPrefixTail(o, nil, progress.Chain, progress.At))
 		}
 	}
 }
@@ -280,7 +279,7 @@ func (p *prefixPull) reportFailure() error {
 		if q.seen.end != tailFailed || !q.drained() {
 			continue
 		}
-		if p.queues.drop(q); errors.Is(q.seen.err, errExpiredUnread) {
+		if p.queues.drop(q); errors.Is(q.seen.err, chainread.ErrExpiredUnread) {
 			return streamops.OvertakenError(p.id, q.chain.Shard)
 		}
 		return fmt.Errorf("read shard %d: %w", q.chain.Shard, q.seen.err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
 )
@@ -88,19 +89,20 @@ func signal(ch chan struct{}) {
 	}
 }
 
-// start reads a chain from a position. newTail returns the reader for an output.
-func (qs *prefixQueues) start(ctx context.Context, chain segment.Chain, newTail func(tailOutput) *prefixTail) {
+// start runs a read into a new queue.
+func (qs *prefixQueues) start(ctx context.Context, t *prefixTail) {
+	chain, cursor := t.query.Chain, t.query.Cursor
 	q := &prefixQueue{all: qs, chain: chain, room: make(chan struct{}, 1)}
-	t := newTail(q)
-	t.scans, q.from, q.state.passed, q.seen.passed = qs.scans, t.at, t.at, t.at
-	if t.skipLost {
-		t.skipped = func() { qs.locked(func() { q.state.skipped = true }) }
+	t.scans, q.from, q.state.passed, q.seen.passed = qs.scans, cursor.At, cursor.At, cursor.At
+	cursor.Passed = q.passed
+	if cursor.SkipLost {
+		cursor.Skipped = func() { qs.locked(func() { q.state.skipped = true }) }
 	}
 	ctx, q.stop = context.WithCancel(wakeup.Of(ctx).Start(context.Background(), "chain "+chain.String()))
 	qs.byChain[chain] = q
 	qs.running.Go(func() {
 		wakeup.Yield(ctx)
-		end, err := t.run(ctx)
+		end, err := t.run(ctx, func(row *Row, read *chainread.Read) error { return q.add(ctx, row, read) })
 		qs.locked(func() { q.state.end, q.state.err = end, err })
 		signal(qs.wake)
 	})
@@ -203,12 +205,12 @@ func (qs *prefixQueues) take(limit int) (batch []takenRows) {
 
 // anyDeleted reports whether a batch has a row that was deleted, trimmed, erased or expired before the call.
 func (b *Broker) anyDeleted(ctx context.Context, batch []takenRows) (bool, error) {
-	deleted := newDeletedRows(b.catalog, b.erasures)
+	deleted := b.rows.NewDeletedRows()
 	for i := range batch {
 		taken := &batch[i]
 		// A takeover can move a queue back, so each page may start with the lowest seq.
 		first := slices.MinFunc(taken.rows, func(a, b []Row) int { return cmp.Compare(a[0].Seq, b[0].Seq) })[0].Seq
-		found, err := deleted.hasAny(ctx, taken.queue.chain, first, taken.eachRow)
+		found, err := deleted.HasAny(ctx, taken.queue.chain, first, taken.eachRow)
 		if err != nil {
 			return false, err
 		}
@@ -246,8 +248,8 @@ func (q *prefixQueue) takeSkipped() (skipped bool) {
 	return skipped
 }
 
-// row implements tailOutput.
-func (q *prefixQueue) row(ctx context.Context, row *Row, at streamops.ShardPosition) error {
+// add copies the row that a read has just delivered.
+func (q *prefixQueue) add(ctx context.Context, row *Row, read *chainread.Read) error {
 	size := len(row.Txn) + len(row.Payload)
 	if size > cap(q.buffer)-len(q.buffer) {
 		q.buffer = make([]byte, 0, max(size, int(min(2*q.filling.bytes, queuePageBytes/4))))
@@ -259,7 +261,7 @@ func (q *prefixQueue) row(ctx context.Context, row *Row, at streamops.ShardPosit
 		return nil
 	}
 	rows := len(q.filling.rows)
-	err := q.passed(ctx, at)
+	err := q.passed(ctx, read.Position())
 	q.filling.rows = make([]Row, 0, rows) // the next page is probably as long
 	return err
 }
@@ -272,7 +274,7 @@ func (q *prefixQueue) keep(b []byte) []byte {
 	return q.buffer[len(q.buffer)-len(b) : len(q.buffer) : len(q.buffer)]
 }
 
-// passed implements tailOutput. It completes the current page, and then waits until there is room for another.
+// passed completes the current page, and then waits until there is room for another.
 func (q *prefixQueue) passed(ctx context.Context, at streamops.ShardPosition) error {
 	page := q.filling
 	q.filling, page.end, page.queued = queuePage{}, at, time.Now()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/localtier"
@@ -22,21 +23,21 @@ func (s *Session) PullConsumer(ctx context.Context, ref ShardRef, name string, l
 	if err := s.Authorize(access.Read); err != nil {
 		return failed(err)
 	}
-	c, commits := s.Chain(ref), &commitFilter{broker: s.Broker}
+	c, open := s.Chain(ref), new(chainread.Open)
 	return waitingPull{
-		Session: s, src: &chainSource{s.epoch, c}, commits: commits,
-		pull: func() iter.Seq2[Row, error] { return s.pullConsumer(ctx, ref, name, limit, commits) },
+		Session: s, src: &chainSource{s.epoch, c}, open: open,
+		pull: func() iter.Seq2[Row, error] { return s.pullConsumer(ctx, ref, name, limit, open) },
 		// Another shard is delivering an earlier epoch.
 		pollsCatalog: func() bool { return s.spansEpochs(ref) && !s.caughtUp(c, name) },
 	}.rows(ctx, wait)
 }
 
-func (s *Session) pullConsumer(ctx context.Context, ref ShardRef, name string, limit int, commits *commitFilter) iter.Seq2[Row, error] {
+func (s *Session) pullConsumer(ctx context.Context, ref ShardRef, name string, limit int, open *chainread.Open) iter.Seq2[Row, error] {
 	if err := s.Authorize(access.Read); err != nil {
 		return failed(err)
 	}
 	return func(yield func(Row, error) bool) {
-		p := &consumerPull{epoch: s.epoch, ref: ref, chain: s.Chain(ref), name: name, limit: limit, yield: yield, commits: commits}
+		p := &consumerPull{epoch: s.epoch, ref: ref, chain: s.Chain(ref), name: name, limit: limit, yield: yield, open: open}
 		if s.lacksConsumer(ctx, p.chain, name) {
 			defer s.recordIfCreated(ctx, p.chain, name)
 		}
@@ -73,7 +74,7 @@ type consumerPull struct {
 	yield func(Row, error) bool
 	sent  int
 
-	commits *commitFilter
+	open *chainread.Open
 }
 
 func (p *consumerPull) run(ctx context.Context) error {
@@ -170,7 +171,7 @@ func (p *consumerPull) pullClosed(ctx context.Context, closed *catalog.ChainRow)
 	if closed.Shard != p.chain.Shard {
 		term = term.WithShard(closed.Shard)
 	}
-	if err := p.send(p.deliveries.track(p.chain, closed.Chain, k.Name, p.coldPull(ctx, closed.Chain, k)), term); err != nil || p.sent > 0 || p.commits.open != 0 {
+	if err := p.send(p.deliveries.track(p.chain, closed.Chain, k.Name, p.coldPull(ctx, closed.Chain, k)), term); err != nil || p.sent > 0 || p.open.Transaction != 0 {
 		return false, err
 	}
 	p.releaseDrain(ctx, closed.Chain, k.Name)
@@ -180,21 +181,16 @@ func (p *consumerPull) pullClosed(ctx context.Context, closed *catalog.ChainRow)
 // coldPull yields a page that starts in the bucket, or has rows of Kafka transactions.
 func (p *consumerPull) coldPull(ctx context.Context, c segment.Chain, k localtier.ConsumerStatus) iter.Seq2[coldload.ShardRow, error] {
 	return func(yield func(coldload.ShardRow, error) bool) {
-		if err := p.checkShardLosses(ctx, c); err != nil {
-			yield(coldload.ShardRow{}, err)
-			return
-		}
 		empty := true
+		*p.open = chainread.Open{}
 		unread := Range{From: segment.Pos{Epoch: c.Epoch, Seq: k.Cursor + 1}, Limit: p.limit}
-		for row, err := range p.commits.rows(ctx, unread, func(r Range) iter.Seq2[Row, error] {
-			return withTerms(p.shardSource(c).RowsWithin(ctx, c, r.From.Seq, r.bounds()), Origin{}.termIn)
-		}) {
+		for row, err := range p.localView().Rows(ctx, chainread.Query{Chain: c, Range: unread, Local: true, OnOpen: func(o chainread.Open) { *p.open = o }}) {
 			if empty = false; !yield(row.ShardRow, err) {
 				return
 			}
 		}
-		if p.commits.open != 0 {
-			k.Lag = min(k.Lag, uint64(p.commits.openAt.Seq-1-k.Cursor))
+		if p.open.Transaction != 0 {
+			k.Lag = min(k.Lag, uint64(p.open.At.Seq-1-k.Cursor))
 		}
 		if !empty || k.Lag == 0 {
 			return

@@ -3,27 +3,16 @@ package broker
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/chainread"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/segment"
 )
-
-// Row is a stored row. Unless Owned is set, its bytes are valid until the next row is requested.
-type Row struct {
-	coldload.ShardRow
-	// Term completes the row's token. If it is 0, the row is published and EPOCH.SEQ identifies it.
-	Term segment.Term
-	// Owned means that the caller may keep and change the bytes. They share an allocation with
-	// the adjacent rows of this read.
-	Owned bool
-
-	_ [8]byte // a multiple of 16 bytes is copied in the same steps as ShardRow, which is faster
-}
-
-// Token returns the row's token, which is only meaningful if Term is set.
-func (r *Row) Token() segment.Token { return segment.Token{Epoch: r.Epoch, Term: r.Term, Seq: r.Seq} }
 
 // CheckReadable accepts the names of streams that can be read, which include reserved ones.
 func CheckReadable(stream string) error {
@@ -38,69 +27,96 @@ func CheckReadable(stream string) error {
 // have some, the error is ErrUnpublished.
 // Like every read of a session, it omits aborted Kafka transactions and ends before an open one.
 func (s *Session) Read(ctx context.Context, stream string, r Range) (Origin, iter.Seq2[Row, error]) {
-	if r.Filter != nil {
-		return s.readFiltered(ctx, stream, r)
+	if err := s.checkStreamRead(ctx, stream, &r); err != nil {
+		return Origin{}, failed(err)
 	}
+	if r.Filter != nil && r.FromEnd && r.Tail > 0 {
+		return s.readLastMatches(ctx, stream, r)
+	}
+	return s.view().Open(ctx, chainread.Query{Stream: stream, Range: r, OnOpen: s.noteOpen})
+}
+
+func (s *Session) checkStreamRead(ctx context.Context, stream string, r *Range) error {
 	if err := cmp.Or(s.AuthorizeStream(access.View, stream), CheckReadable(stream)); err != nil {
+		return err
+	}
+	return s.checkUndone(ctx, stream, lastSeen(r.From, r.Token))
+}
+
+// ShardRef names a shard. With Epoch 0 it is in the session's epoch, and its consumers also cover
+// the chains that precede it.
+type ShardRef struct {
+	Shard segment.Shard
+	Epoch segment.Epoch
+}
+
+// Chain resolves a reference in the session's epoch.
+func (e *epoch) Chain(ref ShardRef) segment.Chain {
+	return segment.Chain{Epoch: cmp.Or(ref.Epoch, e.number), Shard: ref.Shard}
+}
+
+// ReadShard is Read for all streams of a shard, in the shard's order. Trimmed rows are omitted.
+func (s *Session) ReadShard(ctx context.Context, ref ShardRef, r Range) (Origin, iter.Seq2[Row, error]) {
+	c := s.Chain(ref)
+	if err := s.checkShardRead(ctx, c, &r); err != nil {
 		return Origin{}, failed(err)
 	}
-	if err := s.checkUndone(ctx, stream, lastSeen(r.From, r.Token)); err != nil {
-		return Origin{}, failed(err)
-	}
-	return completeRead{
-		Session: s, stream: stream,
-		locate: func() Origin { return s.streamOrigin(ctx, stream, r.To) },
-		here:   func(origin Origin, r Range) iter.Seq2[Row, error] { return s.readHere(ctx, stream, origin, r) },
-	}.start(ctx, r)
+	return s.view().Open(ctx, chainread.Query{Chain: c, Range: r, OnOpen: s.noteOpen})
 }
 
-// readHere reads a stream without asking another process.
-func (s *Session) readHere(ctx context.Context, stream string, origin Origin, r Range) iter.Seq2[Row, error] {
-	if r.FromEnd {
-		rows, err := s.seekEnd(ctx, stream, &r, false)
-		if err != nil {
-			return failed(err)
+func (s *Session) checkShardRead(ctx context.Context, c segment.Chain, r *Range) error {
+	if err := cmp.Or(s.Authorize(access.View), checkWithin(r, c)); err != nil {
+		return err
+	}
+	return s.checkUndoneInShard(ctx, c.Shard, lastSeen(r.From, r.Token))
+}
+
+func checkWithin(r *Range, c segment.Chain) error {
+	switch {
+	case r.From != (segment.Pos{}) && r.From.Epoch != c.Epoch, r.To != (segment.Pos{}) && r.To.Epoch != c.Epoch:
+		return fmt.Errorf("%w: the token is not from epoch %d: set epoch=", ErrInvalid, c.Epoch)
+	case r.FromEnd:
+		return fmt.Errorf("%w: from=now applies to streams; give a position in the shard", ErrInvalid)
+	}
+	return nil
+}
+
+// Origin returns the origin that a read of a stream would have now.
+func (s *Session) Origin(ctx context.Context, stream string) Origin {
+	return s.localView().StreamOrigin(ctx, stream)
+}
+
+// ShardOrigin is Origin for a shard.
+func (s *Session) ShardOrigin(ctx context.Context, ref ShardRef) Origin {
+	return s.rows.ChainOrigin(ctx, s.Chain(ref))
+}
+
+// Incomplete returns the origins of all chains whose rows this process may be unable to list,
+// now or later. A listing does not read the mirror.
+func (s *Session) Incomplete(ctx context.Context) (out []Origin, _ error) {
+	rows, err := s.catalog.Chains(ctx)
+	if err != nil {
+		return nil, err
+	}
+	mirrored, err := s.mirroredChains(ctx)
+	for i := range rows {
+		o := s.rows.OriginOf(ctx, &rows[i])
+		if slices.ContainsFunc(mirrored, func(e mirrortable.Extent) bool { return e.Chain == o.Chain }) {
+			o.Published = false
 		}
-		if rows == 0 {
-			return func(func(Row, error) bool) {}
-		}
-		r.Limit = min(cmp.Or(r.Limit, rows), rows)
-	}
-	if err := s.checkStreamLosses(ctx, stream, r.From, r.To); err != nil {
-		return failed(err)
-	}
-	read := func(r Range) iter.Seq2[Row, error] {
-		return s.checkedRows(ctx, stream, &r, streamOptions{origin: origin, probe: true})
-	}
-	if !mayBePartition(stream) {
-		return read(r)
-	}
-	return s.completeRows(ctx, r, read)
-}
-
-func failed(err error) iter.Seq2[Row, error] {
-	return func(yield func(Row, error) bool) { yield(Row{}, err) }
-}
-
-func withTerms(rows iter.Seq2[coldload.ShardRow, error], termIn func(segment.Epoch) segment.Term) iter.Seq2[Row, error] {
-	return func(yield func(Row, error) bool) {
-		for row, err := range rows {
-			if err != nil {
-				yield(Row{}, err)
-				return
-			}
-			if !yield(Row{ShardRow: row, Term: cmp.Or(row.Term, termIn(row.Epoch))}, nil) {
-				return
-			}
+		if !s.serves(ctx, o.Chain) && !o.Published {
+			out = append(out, o)
 		}
 	}
+	return out, err
 }
 
-func withoutTerms(rows iter.Seq2[Row, error]) iter.Seq2[coldload.ShardRow, error] {
-	return func(yield func(coldload.ShardRow, error) bool) {
-		rows(func(row Row, err error) bool { return yield(row.ShardRow, err) })
-	}
+// CheckChainLosses returns coldload.ErrLost if a rebuild may have left a chain without some rows from a seq on.
+func (s *Session) CheckChainLosses(ctx context.Context, c segment.Chain, from segment.Seq) error {
+	return s.localView().CheckLosses(ctx, &chainread.Query{Chain: c, Prefix: &chainread.Prefix{}, Range: Range{From: segment.Pos{Epoch: c.Epoch, Seq: from}}})
 }
+
+func failed(err error) iter.Seq2[Row, error] { return chainread.Failed(err) }
 
 func ofStream(stream string, rows iter.Seq2[coldload.Row, error]) iter.Seq2[coldload.ShardRow, error] {
 	return func(yield func(coldload.ShardRow, error) bool) {
@@ -109,17 +125,5 @@ func ofStream(stream string, rows iter.Seq2[coldload.Row, error]) iter.Seq2[cold
 				return
 			}
 		}
-	}
-}
-
-// bounded wraps yield so that it omits rows outside the time range and stops at b.Limit.
-func bounded(b coldload.Bounds, yield func(coldload.ShardRow, error) bool) func(coldload.ShardRow, error) bool {
-	minTime, maxTime, rows := b.MinTime(), b.MaxTime(), 0
-	return func(row coldload.ShardRow, err error) bool {
-		if err == nil && (row.Time < minTime || row.Time > maxTime) {
-			return true
-		}
-		rows++
-		return yield(row, err) && rows != b.Limit
 	}
 }

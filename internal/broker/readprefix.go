@@ -13,6 +13,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/streams/selection"
@@ -51,30 +52,24 @@ func (s *Session) prefixRows(ctx context.Context, q PrefixRead, run func(*prefix
 	if err := streamops.CheckPrefix(q.Prefix); err != nil {
 		return failed(err)
 	}
-	filter, limit := q.Filter, q.Limit
-	if filter != nil {
-		q.Limit = 0
-	}
-	rows := func(yield func(Row, error) bool) {
-		r := &prefixRead{Session: s, q: q, allowed: rights.Streams, yield: yield, begun: map[string]*streamProgress{}}
-		r.commits, r.held = commitFilter{broker: s.Broker}, map[string]bool{}
-		r.times = coldload.Bounds{Since: q.Since, Until: q.Until}
+	return func(yield func(Row, error) bool) {
+		r := &prefixRead{
+			session: s, view: s.view(), catalog: s.catalog, q: q, allowed: rights.Streams, yield: yield,
+			begun: map[string]*streamProgress{}, held: map[string]bool{},
+		}
 		if err := run(r); err != nil && !r.done {
 			yield(Row{}, err)
 		}
 	}
-	if filter != nil {
-		return s.filterRows(ctx, filter, limit, rows)
-	}
-	return rows
 }
 
 // prefixRead is one call of ReadPrefix. It is the selection.Streams of its scans.
 type prefixRead struct {
-	*Session
+	session *Session
+	view    *chainread.View
+	catalog catalog.Catalog
 	q       PrefixRead
 	allowed access.Prefixes
-	times   coldload.Bounds
 	yield   func(Row, error) bool
 	rows    int
 	done    bool // the caller wants no more rows
@@ -90,17 +85,12 @@ type prefixRead struct {
 	ahead   *selection.Ahead // nil unless all chains are read to their ends
 	resumer Resumer          // nil except in ResumePrefix
 
-	// beforePlans is older than every plan in use, including one that an earlier scan prepared; see tagOf.
+	// beforePlans is older than every plan in use, including one that an earlier scan prepared; see chainread.TagOf.
 	beforePlans *txn.View
 
-	commits commitFilter
-	held    map[string]bool // the streams that have ended at an open transaction
-	// relayed has each stream's last row from the chain's owner; see readOwner.
-	relayed map[string]segment.Seq
+	held map[string]bool // the streams that have ended at an open transaction
 
 	chain segment.Chain
-	next  segment.Seq    // the first seq of chain that has not been yielded or passed
-	token *segment.Token // of the chain's last yielded row, if a takeover can still lose it
 }
 
 type streamProgress struct {
@@ -111,7 +101,12 @@ type streamProgress struct {
 
 // Has implements selection.Streams.
 func (r *prefixRead) Has(stream string) bool {
-	return strings.HasPrefix(stream, r.q.Prefix) && r.allowed.Has(stream) && !strings.HasPrefix(stream, "~")
+	return isUnder(stream, r.q.Prefix, r.allowed)
+}
+
+// isUnder reports whether a prefix selects a stream for a caller. It selects no reserved one.
+func isUnder(stream, prefix string, allowed access.Prefixes) bool {
+	return strings.HasPrefix(stream, prefix) && allowed.Has(stream) && !strings.HasPrefix(stream, "~")
 }
 
 // Each implements selection.Streams.
@@ -167,7 +162,7 @@ func (r *prefixRead) overtaken(st *catalog.Stream) error {
 }
 
 func (r *prefixRead) run(ctx context.Context) error {
-	if err := r.checkPrefixLosses(ctx, segment.Pos{}, segment.Pos{}, func(segment.Chain) bool { return true }); err != nil {
+	if err := r.view.CheckPrefixLosses(ctx, segment.Pos{}, segment.Pos{}, func(segment.Chain) bool { return true }); err != nil {
 		return err
 	}
 	tops, err := r.catalog.Topologies(ctx)
@@ -185,8 +180,8 @@ func (r *prefixRead) run(ctx context.Context) error {
 	slices.SortFunc(chains, func(a, b catalog.ChainRow) int {
 		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Shard, b.Shard))
 	})
-	if r.q.Limit == 0 {
-		r.ahead, r.beforePlans = new(selection.Ahead), r.Outcomes().Cached()
+	if readsAll := r.q.Limit == 0 || r.q.Filter != nil; readsAll {
+		r.ahead, r.beforePlans = new(selection.Ahead), r.view.Outcomes.Cached()
 		defer r.ahead.Close()
 	}
 	used, err := r.chainsInUse(ctx, tops)
@@ -202,6 +197,10 @@ func (r *prefixRead) run(ctx context.Context) error {
 		err = ownersNeeded(r.skipped)
 	}
 	return err
+}
+
+func ownersNeeded(shards []segment.Shard) error {
+	return fmt.Errorf("%w: the writers of shards %v could not be asked; see strandline status; %s", ErrUnpublished, shards, chainread.WeakerRead)
 }
 
 // Ahead implements selection.Series.
@@ -244,23 +243,21 @@ func (r *prefixRead) readChain(ctx context.Context, start *catalog.ChainRow, top
 	if err != nil {
 		return err
 	}
-	r.chain, r.next, r.token = start.Chain, now.WatermarkSeq+1, nil
-	r.latest = nil
-	r.relayed = map[string]segment.Seq{}
+	r.chain, r.latest = start.Chain, nil
+	next := now.WatermarkSeq + 1
 	if len(r.begunIn(top)) > 0 {
-		r.next = start.WatermarkSeq + 1 // if rows have expired since, the scan fails
+		next = start.WatermarkSeq + 1 // if rows have expired since, the scan fails
 	}
 	if !used {
-		r.next = max(r.next, start.NextSeq)
+		next = max(next, start.NextSeq)
 	}
-	if r.next < now.NextSeq {
-		if err := r.readBucket(ctx, now.NextSeq-1); err != nil || r.done {
+	if next < now.NextSeq {
+		if err := r.readPublished(ctx, next, now.NextSeq-1); err != nil || r.done {
 			return err
 		}
-		r.next = now.NextSeq
 	}
 	if !now.Closed {
-		if err := r.readRecent(ctx); err != nil || r.done {
+		if err := r.readRecent(ctx, max(next, now.NextSeq)); err != nil || r.done {
 			return err
 		}
 	}
@@ -301,22 +298,73 @@ func (r *prefixRead) checkTrims(ctx context.Context, top *catalog.Topology) erro
 	return nil
 }
 
-// readBucket reads up to a seq, or with 0 all published and mirrored rows.
-func (r *prefixRead) readBucket(ctx context.Context, to segment.Seq) error {
-	b := r.times
-	b.To.Seq, b.Streams = to, r
+// query selects the current chain's rows from a seq on.
+func (r *prefixRead) query(from segment.Seq) chainread.Query {
+	return chainread.Query{
+		Chain: r.chain, OnOpen: r.hold,
+		Range: Range{From: segment.Pos{Epoch: r.chain.Epoch, Seq: from}, Since: r.q.Since, Until: r.q.Until, Filter: r.q.Filter, Published: r.q.Published},
+		Prefix: &chainread.Prefix{
+			Name: r.q.Prefix, Has: func(stream string) bool { return r.Has(stream) && !r.held[stream] },
+			Scan: r, PublishedRead: true, Unreachable: r.unreachable,
+		},
+	}
+}
+
+// readPublished scans the bucket. Both seqs are inclusive.
+func (r *prefixRead) readPublished(ctx context.Context, from, to segment.Seq) error {
+	q := r.query(from)
+	q.To, q.Published = segment.Pos{Epoch: r.chain.Epoch, Seq: to}, true
 	if r.resumer != nil {
-		b.Streams, b.PublishedOnly = r.resumer, true
+		q.Prefix.Scan, q.Prefix.NoMirror = r.resumer, true
 	}
-	from := &r.next
-	if r.ahead != nil && to != 0 {
-		r.ahead.Progress = &selection.Progress{Next: r.next, InOrderBytes: r.inOrderBytes()}
-		defer func() { r.ahead.Progress = nil }()
-		from = &r.ahead.Progress.Next
+	if r.ahead == nil {
+		return r.view.NewRead(q).Run(ctx, r.deliver)
 	}
-	return r.deliverStored(ctx, Origin{}, func() iter.Seq2[coldload.ShardRow, error] {
-		return r.reader.ScanWithin(ctx, r.chain, *from, b)
-	})
+	r.ahead.Progress = &selection.Progress{Next: from, InOrderBytes: r.inOrderBytes()}
+	defer func() { r.ahead.Progress = nil }()
+	for {
+		q.From.Seq, q.Prefix.BeforePlans = r.ahead.Progress.Next, r.beforePlans
+		if err := r.view.NewRead(q).Run(ctx, r.deliver); !errors.Is(err, chainread.ErrReread) {
+			return err
+		}
+		r.ahead.Close()
+		r.beforePlans = r.view.Outcomes.Cached()
+	}
+}
+
+// readRecent reads the rest of an open chain. If its owner cannot be asked, the other chains are still read.
+func (r *prefixRead) readRecent(ctx context.Context, from segment.Seq) error {
+	err := r.view.NewRead(r.query(from)).Run(ctx, r.deliver)
+	incomplete, ok := errors.AsType[*chainread.IncompleteError](err)
+	if !ok {
+		return err
+	}
+	r.skipped = append(r.skipped, r.chain.Shard)
+	if incomplete.Unreachable != "" {
+		r.unreachable = append(r.unreachable, incomplete.Unreachable)
+	}
+	return nil
+}
+
+// hold ends a stream at an open transaction.
+func (r *prefixRead) hold(open chainread.Open) {
+	r.session.noteOpen(open)
+	if open.Stream == "" { // an owner has ended it
+		return
+	}
+	r.held[open.Stream] = true
+	if r.resumer != nil {
+		r.resumer.Undecided(open.Stream, open.At.Seq)
+	}
+}
+
+func (r *prefixRead) deliver(row Row, _ error) bool {
+	if row.Term != 0 && r.begun[row.Stream] == nil { // Advance gets only published rows
+		r.begun[row.Stream] = &streamProgress{name: row.Stream, at: row.Token().Pos()}
+	}
+	r.rows++
+	r.done = !r.yield(row, nil) || r.rows == r.q.Limit
+	return !r.done
 }
 
 // inOrderBytes keeps a short read in the order of its appends, which suits a person and costs little.
@@ -325,78 +373,4 @@ func (r *prefixRead) inOrderBytes() int64 {
 		return 0
 	}
 	return 4 << 20
-}
-
-// deliverStored delivers a scan from r.next, and restarts it if the filter requires that.
-func (r *prefixRead) deliverStored(ctx context.Context, origin Origin, scan func() iter.Seq2[coldload.ShardRow, error]) error {
-	for {
-		if r.ahead == nil {
-			r.beforePlans = r.Outcomes().Cached()
-		}
-		if err := r.deliver(ctx, origin, r.beforePlans, scan()); !errors.Is(err, errReread) {
-			return err
-		}
-		if r.ahead != nil {
-			r.ahead.Close()
-			r.beforePlans = r.Outcomes().Cached()
-		}
-	}
-}
-
-// deliver yields the selected rows. It fails if they do not continue the history of the last one.
-func (r *prefixRead) deliver(ctx context.Context, origin Origin, before *txn.View, rows iter.Seq2[coldload.ShardRow, error]) error {
-	minTime, maxTime, shard := r.times.MinTime(), r.times.MaxTime(), r.chain.Shard
-	var last segment.Token
-	var stream string
-	var selected bool // whether rows of stream are wanted
-	var out Row       // reused, because copying a struct whose small fields were just set stalls the processor
-	for row, err := range coldload.Checked(rows, r.token, func(tok segment.Token) error { return r.reader.CheckShard(ctx, shard, tok) }) {
-		if err != nil {
-			return err
-		}
-		r.next = row.Seq + 1
-		if row.Stream != stream {
-			stream, selected = row.Stream, r.Has(row.Stream) && !r.held[row.Stream]
-		}
-		relayed := len(r.relayed) > 0 && row.Seq <= r.relayed[stream]
-		if !selected || relayed || row.Time < minTime || row.Time > maxTime {
-			continue
-		}
-		outcome := txn.Committed
-		if len(row.Txn) > 0 {
-			outcome, err = r.commits.outcome(ctx, row.Stream, tagOf(&row, before))
-		}
-		if err != nil {
-			r.next = row.Seq
-			return err
-		}
-		term := cmp.Or(row.Term, origin.termIn(row.Epoch))
-		if term != 0 {
-			last, r.token = segment.Token{Epoch: row.Epoch, Term: term, Seq: row.Seq}, &last
-		}
-		if outcome == txn.Open {
-			r.held[stream], selected = true, false
-			r.stoppedAtOpen.Store(true)
-			if r.resumer != nil {
-				r.resumer.Undecided(row.Stream, row.Seq)
-			}
-		}
-		if outcome != txn.Committed {
-			continue
-		}
-		if term != 0 {
-			if _, begun := r.begun[row.Stream]; !begun {
-				r.begun[row.Stream] = &streamProgress{name: row.Stream, at: last.Pos()}
-			}
-		}
-		r.rows++
-		out.ShardRow = row
-		if out.Term != term {
-			out.Term = term
-		}
-		if r.done = !r.yield(out, nil) || r.rows == r.q.Limit; r.done {
-			break
-		}
-	}
-	return nil
 }

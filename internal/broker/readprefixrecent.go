@@ -55,9 +55,9 @@ func (s *Session) RecentRows(ctx context.Context, q PrefixRead) (Recent, error) 
 }
 
 func (r *prefixRead) readUnpublished(ctx context.Context, row *catalog.ChainRow, recent *Recent) error {
-	r.chain, r.next, r.token, r.latest, r.relayed = row.Chain, row.NextSeq, nil, nil, map[string]segment.Seq{}
-	err := r.readRecent(ctx)
-	if r.stoppedAtOpen.Swap(false) {
+	r.chain, r.latest = row.Chain, nil
+	err := r.readRecent(ctx, row.NextSeq)
+	if r.session.stoppedAtOpen.Swap(false) {
 		recent.Undecided = append(recent.Undecided, row.Shard)
 		recent.Ends[row.Chain] = max(recent.Ends[row.Chain], row.NextSeq+1)
 	}

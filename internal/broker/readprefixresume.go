@@ -22,12 +22,8 @@ type Resumer interface {
 // ResumePrefix is ReadPrefix for the published rows of one chain that a Resumer selects. Both seqs are inclusive.
 func (s *Session) ResumePrefix(ctx context.Context, resumer Resumer, c segment.Chain, from, to segment.Seq) iter.Seq2[Row, error] {
 	return s.prefixRows(ctx, PrefixRead{ByChunk: true}, func(r *prefixRead) error {
-		first, last := segment.Pos{Epoch: c.Epoch, Seq: from}, segment.Pos{Epoch: c.Epoch, Seq: to}
-		if err := s.checkPrefixLosses(ctx, first, last, func(lossy segment.Chain) bool { return lossy == c }); err != nil {
-			return err
-		}
-		r.resumer, r.chain, r.next = resumer, c, from
+		r.resumer, r.chain = resumer, c
 		r.ahead, r.beforePlans = resumer.Ahead(), resumer.BeforePlans()
-		return r.readBucket(ctx, to)
+		return r.readPublished(ctx, from, to)
 	})
 }

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"time"
 
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -28,26 +27,4 @@ type Remote interface {
 	TopicsChanged(ctx context.Context, owner string)
 	// Responds reports whether the writer responds at all.
 	Responds(ctx context.Context, owner string) bool
-}
-
-// RemoteRead selects rows at their owner.
-type RemoteRead struct {
-	Stream string // empty for all streams of Chain
-	Chain  segment.Chain
-	Prefix *string // limits a read of Chain to some streams; see Session.ReadPrefixOwned
-	Range  Range   // without Start and Published
-	Follow bool
-	// Wait, with Prefix, selects Session.TailPrefixOwned instead.
-	Wait *time.Duration
-}
-
-// Upstream is an owner's response to a RemoteRead.
-type Upstream interface {
-	Start() Start
-	// Next waits for the next row. It returns io.EOF at the end of a complete read. That also
-	// matches ErrOpenTransaction if the read stopped at one.
-	Next() (Row, error)
-	// Buffered reports whether another row has begun to arrive.
-	Buffered() bool
-	Close()
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -58,7 +59,7 @@ func (p *peers) deliver(ctx context.Context, caller Caller, d *Delivery) error {
 		c := d.Chain(s)
 		owner, err := p.attempt(ctx, s, d, maxAge)
 		failed, _ := errors.AsType[*UnreachableError](err)
-		if !Moved(err) && !d.retries(failed) {
+		if !chainread.Moved(err) && !d.retries(failed) {
 			p.mu.Lock()
 			delete(p.outages, c)
 			p.mu.Unlock()
@@ -116,7 +117,7 @@ func (p *peers) attempt(ctx context.Context, s *Session, d *Delivery, maxAge tim
 	if failed != nil {
 		s.NoteUnreachable(owner, failed.Cause)
 	}
-	if localErr := d.Local(s); !Moved(localErr) {
+	if localErr := d.Local(s); !chainread.Moved(localErr) {
 		return owner, localErr
 	}
 	return owner, err
@@ -124,12 +125,7 @@ func (p *peers) attempt(ctx context.Context, s *Session, d *Delivery, maxAge tim
 
 // serves reports whether this writer has a chain and has not released it at the end of its epoch.
 func (b *Broker) serves(ctx context.Context, c segment.Chain) bool {
-	log := b.LogOf(c)
-	if !log.Exists() {
-		return false
-	}
-	_, _, err := log.Span(ctx)
-	return !Moved(err)
+	return b.LogOf(c).disk().Serves(ctx)
 }
 
 // redirectsHere reports whether err names this writer as the owner. The catalog names an automatic

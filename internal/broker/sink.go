@@ -32,15 +32,6 @@ type Format struct {
 	Append func(buf []byte, row *Row) []byte
 }
 
-// Start describes the beginning of a follow.
-type Start struct {
-	Origin
-	// Resume is set if the broker chose the position, for Range.FromEnd. A client that reconnects
-	// before its first row must use it: repeating the request would skip the rows appended meanwhile.
-	// Only its From and Start are set.
-	Resume *Range
-}
-
 // Encoded are consecutive rows in a sink's format. Other followers use the same bytes.
 type Encoded struct {
 	page *page

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/segment"
 )
@@ -31,7 +32,11 @@ func (v *StreamView) Rows(ctx context.Context, from segment.Pos, b coldload.Boun
 	case b.To == segment.Pos{}:
 		return func(func(coldload.ShardRow, error) bool) {}
 	case v.epoch.Owns(v.epoch.ChainOf(v.stream)):
-		return withoutTerms(v.epoch.streamRows(ctx, v.stream, from, b, streamOptions{}))
+		r := Range{From: from, To: b.To, Limit: b.Limit, Since: b.Since, Until: b.Until, Watcher: b.Watcher}
+		rows := v.epoch.localView().Rows(ctx, chainread.Query{Stream: v.stream, Range: r, Local: true, Raw: true})
+		return func(yield func(coldload.ShardRow, error) bool) {
+			rows(func(row Row, err error) bool { return yield(row.ShardRow, err) })
+		}
 	}
 	return v.BucketRows(ctx, from, b)
 }
@@ -47,11 +52,11 @@ func (v *StreamView) CountBack(ctx context.Context, from segment.Pos, n int64, w
 	if v.last == (segment.Pos{}) {
 		return segment.Pos{}, 0, nil
 	}
-	found, err := v.epoch.findEnd(ctx, v.stream, &Range{From: from, To: v.last, Tail: int(min(n, math.MaxInt)), watcher: w}, false)
-	if IsAbsent(err) {
+	start, rows, err := v.epoch.localView().CountBack(ctx, v.stream, Range{From: from, To: v.last, Tail: int(min(n, math.MaxInt)), Watcher: w})
+	if chainread.IsAbsent(err) {
 		return segment.Pos{}, 0, nil
 	}
-	return found.start, int64(found.rows), err
+	return start, int64(rows), err
 }
 
 // IsLive reports whether a row has not been deleted. An unpublished one cannot have been.
@@ -61,4 +66,9 @@ func (v *StreamView) IsLive(ctx context.Context, at segment.Pos) (bool, error) {
 		return true, nil
 	}
 	return err == nil && !p.Dead(at), err
+}
+
+// CheckVerified returns coldload.ErrLost if a partition's rows from a position on may have a gap that a rebuild could not locate.
+func (v *StreamView) CheckVerified(ctx context.Context, from segment.Pos) error {
+	return v.epoch.localView().CheckPartitionLosses(ctx, v.stream, from)
 }

@@ -140,8 +140,9 @@ func TestTimeLimitOfAPrefixReadsWaitForOwners(t *testing.T) {
 		if _, err := b.catalog.UpdateState(t.Context(), stranded.Holder{Epoch: 1, Writer: localWriter}.Mark()); err != nil {
 			t.Fatal(err)
 		}
-		r := &prefixRead{Session: b.As(Caller{}), chain: segment.Chain{Epoch: 1}}
-		if err := r.readRecent(t.Context()); err != nil || len(r.skipped) != 1 {
+		b.rows = b.newRowReader()
+		r := &prefixRead{view: b.As(Caller{}).view(), chain: segment.Chain{Epoch: 1}}
+		if err := r.readRecent(t.Context(), 1); err != nil || len(r.skipped) != 1 {
 			t.Errorf("skipped the shards %v: %v", r.skipped, err)
 		}
 		return owner.arrived

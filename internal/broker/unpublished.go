@@ -38,7 +38,7 @@ func (u *Unpublished) merge(other Unpublished) {
 // unpublished asks this process's writer, and the other owners if the session may.
 func (s *Session) unpublished(ctx context.Context, q *StreamQuery) (Unpublished, error) {
 	all := Unpublished{Last: map[string]segment.Pos{}}
-	if q.Published || s.indexed {
+	if q.Published || s.rows.Indexed {
 		return all, nil
 	}
 	if s.caller.Forwarding == ForwardDone {
@@ -129,9 +129,9 @@ func (s *Session) unpublishedAt(ctx context.Context, owner string, rows []catalo
 	for i := range rows {
 		row := &rows[i]
 		if !answers(row.Shard) {
-			origin := s.originOf(ctx, row)
-			if origin.err != nil {
-				return got, origin.err
+			origin := s.rows.OriginOf(ctx, row)
+			if origin.Err != nil {
+				return got, origin.Err
 			}
 			if origin.Complete() {
 				continue

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -19,8 +20,8 @@ type waitingPull struct {
 	*Session
 	src  source
 	pull func() iter.Seq2[Row, error]
-	// commits is the filter that pull uses.
-	commits *commitFilter
+	// open is where pull has stopped at a Kafka transaction, or zero.
+	open *chainread.Open
 	// pollsCatalog reports whether rows can become available without a new commit. It may be nil.
 	pollsCatalog func() bool
 }
@@ -30,7 +31,7 @@ func (w waitingPull) rows(ctx context.Context, wait time.Duration) iter.Seq2[Row
 	if wait <= 0 {
 		rows := w.pull()
 		return func(yield func(Row, error) bool) {
-			if rows(yield); w.commits.open != 0 {
+			if rows(yield); w.open.Transaction != 0 {
 				w.stoppedAtOpen.Store(true)
 			}
 		}
@@ -42,8 +43,9 @@ func (w waitingPull) rows(ctx context.Context, wait time.Duration) iter.Seq2[Row
 		await, release := w.watch(waiting)
 		defer release()
 		for !w.pullOnce(ctx, yield) {
-			open := w.commits.open
-			if w.commits.open = 0; open == 0 && !await() || open != 0 && w.Outcomes().Wait(waiting, open) != nil {
+			open := w.open.Transaction
+			*w.open = chainread.Open{}
+			if open == 0 && !await() || open != 0 && w.Outcomes().Wait(waiting, open) != nil {
 				if ctx.Err() != nil {
 					yield(Row{}, context.Cause(ctx))
 				}
@@ -123,5 +125,5 @@ func (w waitingPull) watchCatalog(ctx context.Context) (await func() bool, relea
 			}
 			wakeup.Yield(ctx)
 		}
-	}, func() { mirrored.close(); releaseTip() }
+	}, func() { mirrored.Stop(); releaseTip() }
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/objstore"
@@ -183,7 +184,7 @@ func TestStalledLoadsYieldAndHonourTrims(t *testing.T) {
 			t.Errorf("%d rows after a stall", n)
 		}
 		g.liveFrom.Store(400)
-		time.Sleep(2 * broker.TrimCheckEvery)
+		time.Sleep(2 * chainread.TrimCheckEvery)
 		if body, err := io.ReadAll(stalled[1]); err != nil || len(body) > 2*broker.PageBytes || !strings.Contains(string(body), `"trimmed"`) {
 			t.Errorf("%d bytes after a trim, want one page and an error: %v", len(body), err)
 		}

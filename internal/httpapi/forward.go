@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -140,7 +141,7 @@ func retriedElsewhere(w http.ResponseWriter, err error) bool {
 	if !attempt.appends && errors.Is(err, localtier.ErrClosed) {
 		err = localtier.ErrClosed
 	}
-	if !broker.Moved(err) {
+	if !chainread.Moved(err) {
 		return false
 	}
 	attempt.moved = err

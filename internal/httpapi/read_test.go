@@ -12,7 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -65,7 +65,7 @@ func TestReadMixed(t *testing.T) {
 		"accepted loss after rows":    {looks: [][]segment.Seq{{1, 2}}, cold: givenUp, want: []segment.Seq{1, 2}, code: "lost"},
 		"local fault after rows":      {looks: [][]segment.Seq{{1, 2}}, local: []step{local(fault, 3)}, want: []segment.Seq{1, 2, 3}, code: "lease-lost"},
 		"never local": {
-			looks: [][]segment.Seq{{1}}, local: slices.Repeat([]step{notLocal(9)}, broker.MaxTurns), want: []segment.Seq{1}, code: "catalog-unavailable",
+			looks: [][]segment.Seq{{1}}, local: slices.Repeat([]step{notLocal(9)}, chainread.MaxTurns), want: []segment.Seq{1}, code: "catalog-unavailable",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -38,7 +38,7 @@ func TestShardRows(t *testing.T) {
 		"a forked token":         {query: "?from=e1.t5.7", local: []step{local(nil, 7, 8)}, code: "forked"},
 		"a forked token, no row": {query: "?after=e1.t5.7", local: []step{local(nil)}, code: "forked"},
 		"another epoch's token":  {query: "?from=e9.t5.7", code: "invalid-request"},
-		"never local":            {looks: [][]segment.Seq{{1}}, local: slices.Repeat([]step{notLocal(9)}, broker.MaxTurns), want: []segment.Seq{1}, code: "catalog-unavailable"},
+		"never local":            {looks: [][]segment.Seq{{1}}, local: slices.Repeat([]step{notLocal(9)}, chainread.MaxTurns), want: []segment.Seq{1}, code: "catalog-unavailable"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := &bucket{looks: c.looks, forked: 7}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/groups"
 	"github.com/strandline/strandline/internal/kafka/groups/membership"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
@@ -101,7 +102,7 @@ func errorCode(err error) int16 {
 		return codeMessageTooLarge
 	case is(broker.ErrInvalid, localtier.ErrInvalid):
 		return codeInvalidRequest
-	case broker.Moved(err), broker.LogStopped(err), is(topics.ErrNoLeader, broker.ErrStopping, net.ErrClosed):
+	case chainread.Moved(err), chainread.LogStopped(err), is(topics.ErrNoLeader, broker.ErrStopping, net.ErrClosed):
 		return codeNotLeaderOrFollower
 	case broker.Rejected(err), is(broker.ErrUnpublished, topic.ErrProducerLimit, context.DeadlineExceeded, context.Canceled,
 		catalog.ErrUnavailable, catalog.ErrAmbiguous, objstore.ErrUnavailable, objstore.ErrShort):

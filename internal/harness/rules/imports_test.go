@@ -26,6 +26,7 @@ func TestServingLayers(t *testing.T) {
 	wire := []string{"net/http", "google.golang.org/grpc", "github.com/twmb/franz-go"}
 	forbidden := map[string][]string{
 		"internal/broker":             wire,
+		"internal/chainread":          wire,
 		"internal/kafka/topics":       wire,
 		"internal/kafka/groups":       wire,
 		"internal/server/lag":         wire,

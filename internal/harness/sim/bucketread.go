@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/recovery/backup"
@@ -170,7 +171,7 @@ func (r *bucketRead) readAsUser(ctx context.Context, index *bucketindex.Index) e
 	}
 	session := b.As(broker.Caller{})
 	r.whole, err = collectRows(session.Read(ctx, r.stream, broker.Range{}))
-	if err != nil && !broker.IsAbsent(err) {
+	if err != nil && !chainread.IsAbsent(err) {
 		return err
 	}
 	if r.previous == nil {
@@ -181,7 +182,7 @@ func (r *bucketRead) readAsUser(ctx context.Context, index *bucketindex.Index) e
 		after.Token = &r.previous.last
 	}
 	r.resumed, err = collectRows(session.Read(ctx, r.stream, after))
-	if broker.IsAbsent(err) || errors.Is(err, coldload.ErrTrimmed) {
+	if chainread.IsAbsent(err) || errors.Is(err, coldload.ErrTrimmed) {
 		r.refusal = err
 		return nil
 	}

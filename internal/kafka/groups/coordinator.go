@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/groups/membership"
 	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/recovery/journal"
@@ -184,7 +185,7 @@ func (c *Coordinator) all() []*loadedGroup {
 func (c *Coordinator) coordinates(ctx context.Context, name string) (log broker.Log, err error) {
 	if log = c.broker.StreamLog(name); !log.Exists() {
 		err = ErrNotCoordinator
-	} else if _, _, err = log.Span(ctx); broker.Moved(err) || broker.LogStopped(err) {
+	} else if _, _, err = log.Span(ctx); chainread.Moved(err) || chainread.LogStopped(err) {
 		err = ErrNotCoordinator
 	}
 	// Sessions must not expire while heartbeats are refused.

@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/verbs"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/sitetest"
@@ -82,7 +83,7 @@ func (x *topicSite) wantAtMost(w *topicWriter, f *failover, n int) {
 	for _, err := range rows {
 		if err == nil {
 			left++
-		} else if !broker.IsAbsent(err) {
+		} else if !chainread.IsAbsent(err) {
 			x.T.Fatal(err)
 		}
 	}

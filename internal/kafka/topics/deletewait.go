@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 )
 
 const (
@@ -47,7 +47,7 @@ func (s *Session) awaitDeletions(ctx context.Context, left []*requestedDeletion)
 // awaitNextAttempt only watches while the rest is up to other owners. An attempt would repeat their
 // last steps, and its journal entries would delay theirs.
 func (s *Service) awaitNextAttempt(ctx context.Context, left []*requestedDeletion, patience time.Duration) error {
-	failed := slices.ContainsFunc(left, func(d *requestedDeletion) bool { return !broker.Moved(*d.result) })
+	failed := slices.ContainsFunc(left, func(d *requestedDeletion) bool { return !chainread.Moved(*d.result) })
 	if failed {
 		return wakeup.Sleep(ctx, deleteRetry)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/server/access"
@@ -111,7 +112,7 @@ func TestSessionReportsChangesOfIdlePartitions(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		c.req.Session.swept = time.Now()
-		if got := c.next(); !broker.LogStopped(got[1].Err) {
+		if got := c.next(); !chainread.LogStopped(got[1].Err) {
 			t.Errorf("after a takeover: %+v", got)
 		}
 	})

@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/segment"
@@ -189,7 +190,7 @@ func (v *partitionView) firstSince(ctx context.Context, millis int64) (timedOffs
 		return timedOffset{at.offset, timestamp}, nil
 	}
 	for row, err := range v.Rows(ctx, segment.Pos{}, rowsSince(millis)) {
-		if broker.IsAbsent(err) {
+		if chainread.IsAbsent(err) {
 			break
 		}
 		if err != nil {
@@ -215,7 +216,7 @@ func (s *Service) largestTime(ctx context.Context, v *partitionView) (timedOffse
 	}
 	largest := best.millis
 	for row, err := range v.Rows(ctx, segment.Pos{}, rowsSince(largest+1)) {
-		if broker.IsAbsent(err) {
+		if chainread.IsAbsent(err) {
 			break
 		} else if err != nil {
 			return timedOffset{-1, -1}, err

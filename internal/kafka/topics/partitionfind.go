@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/segment"
@@ -116,7 +117,7 @@ func (s *Session) findOffset(ctx context.Context, v *partitionView, offset int64
 	at := bookmarkAtEnd(v.end)
 	all := s.caller.View(v.stream, segment.Pos{Epoch: s.caller.Epoch(), Seq: math.MaxInt64 - 1})
 	for row, err := range all.Rows(ctx, at.pos, coldload.Bounds{}) {
-		if broker.IsAbsent(err) {
+		if chainread.IsAbsent(err) {
 			break // the read reports it
 		}
 		rec, _ := topic.FromRow(row.Row)

@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/segment"
@@ -154,7 +155,7 @@ func (s *Service) cleaningProgress(ctx context.Context, rec Definition) ([]clean
 // PartitionEnd returns the end of a partition's absorbed and mirrored rows.
 func (s *Service) PartitionEnd(ctx context.Context, prefix topic.Prefix, stream string) (topic.End, error) {
 	if log := s.broker.StreamLog(stream); log.Exists() {
-		if end, err := log.Topics().End(ctx, stream); !broker.LogStopped(err) {
+		if end, err := log.Topics().End(ctx, stream); !chainread.LogStopped(err) {
 			return end, err
 		}
 	}
@@ -163,7 +164,7 @@ func (s *Service) PartitionEnd(ctx context.Context, prefix topic.Prefix, stream 
 		return end, err
 	}
 	from, rows, err := s.broker.Parts().Reader.TailStart(ctx, stream, segment.Pos{}, coldload.Bounds{}, 1)
-	if broker.IsAbsent(err) || err == nil && (rows == 0 || !end.Last.Less(from)) {
+	if chainread.IsAbsent(err) || err == nil && (rows == 0 || !end.Last.Less(from)) {
 		return end, nil
 	} else if err != nil {
 		return end, err

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/segment"
@@ -27,7 +28,7 @@ type partitionView struct {
 func posOf(row *coldload.ShardRow) segment.Pos { return segment.Pos{Epoch: row.Epoch, Seq: row.Seq} }
 
 // overtaken reports whether a read failed because its rows were deleted.
-func overtaken(err error) bool { return errors.Is(err, coldload.ErrTrimmed) || broker.IsAbsent(err) }
+func overtaken(err error) bool { return errors.Is(err, coldload.ErrTrimmed) || chainread.IsAbsent(err) }
 
 func (v *partitionView) outOfRange(offset int64) error {
 	return fmt.Errorf("%w: stream %q has no offset %d; its next offset is %d", ErrOffsetRange, v.stream, offset, v.end.Next)
@@ -44,7 +45,7 @@ func (v *partitionView) firstRow(ctx context.Context, from segment.Pos, b coldlo
 	watcher := &records.Watcher{Gaps: b.Since.IsZero()}
 	b.Limit, b.Watcher = 1, watcher
 	for row, err := range v.Rows(ctx, from, b) {
-		if from == (segment.Pos{}) && broker.IsAbsent(err) {
+		if from == (segment.Pos{}) && chainread.IsAbsent(err) {
 			break
 		}
 		if err != nil {
@@ -76,7 +77,7 @@ func (v *partitionView) first(ctx context.Context) (bookmark, error) {
 // seek returns the row with an offset below the end. If that is lost or in a gap, it returns the
 // place after the last readable row before it, from which a read finds out which.
 func (v *partitionView) seek(ctx context.Context, offset int64) (at bookmark, err error) {
-	for range broker.MaxTurns {
+	for range chainread.MaxTurns {
 		if at, err = v.search(ctx, offset); !overtaken(err) {
 			break
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/dbsession"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
@@ -180,7 +181,7 @@ func (s *Service) findBegins(ctx context.Context, p *partition) (err error) {
 	defer p.mu.Unlock()
 	switch {
 	case e.listed != listed:
-	case err == nil || broker.IsAbsent(err):
+	case err == nil || chainread.IsAbsent(err):
 		e.sought, err = nil, nil
 	default:
 		for n := range sought {

@@ -40,7 +40,7 @@ type Produce struct {
 // After an error, nothing was stored. Its kinds are ErrNoTopic, ErrNoTopicID, *RecordError, access.ErrForbidden,
 // topic.ErrSequence, topic.ErrProducerEpoch, topic.ErrProducerLimit, localtier.ErrTooLarge, localtier.ErrInvalid,
 // txn.ErrFenced, txn.ErrProducerID, txn.ErrState, ErrOldConnection, ErrTransactionalID, topic.ErrImporting,
-// localtier.ErrBackpressure, those of broker.Moved and broker.LogStopped, and those of the catalog and the bucket.
+// localtier.ErrBackpressure, those of chainread.Moved and chainread.LogStopped, and those of the catalog and the bucket.
 func (s *Session) Produce(ctx context.Context, p Produce) (topic.Pending, error) {
 	grant, err := s.produceGrant(p.TransactionalID)
 	if err != nil {

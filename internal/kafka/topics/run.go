@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/server/memlimit"
@@ -163,7 +164,7 @@ func (s *Service) oncePerLog(task func(context.Context, broker.Log) error) func(
 			}
 			if err := task(ctx, log); err == nil {
 				done[shard] = log
-			} else if !errors.Is(err, errNotYet) && !broker.LogStopped(err) {
+			} else if !errors.Is(err, errNotYet) && !chainread.LogStopped(err) {
 				failed = err
 			}
 		}
@@ -278,7 +279,7 @@ func (s *Service) continueDeletions(ctx context.Context) (failed error) {
 		}
 		results := s.For(s.broker.As(broker.Caller{Forwarding: broker.ForwardDeclined})).advanceAll(ctx, deletions)
 		for _, d := range deletions {
-			if err := results[d.id]; err != nil && !broker.Moved(err) {
+			if err := results[d.id]; err != nil && !chainread.Moved(err) {
 				failed = fmt.Errorf("delete topic %q: %w", d.name, err)
 			}
 		}

@@ -18,7 +18,7 @@ import (
 )
 
 // The error kinds of topics. Operations also return access.ErrForbidden, localtier.ErrNotOwner (see
-// broker.Moved and broker.LogStopped), and the errors of the reader and the catalog.
+// chainread.Moved and chainread.LogStopped), and the errors of the reader and the catalog.
 var (
 	ErrNoTopic       = errors.New("no such topic or partition")
 	ErrTopicName     = topic.ErrName

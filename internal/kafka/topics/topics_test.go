@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/verbs"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/sitetest"
@@ -57,7 +58,7 @@ func TestTopicIsUsableAtOnceOnEveryWriter(t *testing.T) {
 		go func() { waiting <- fetchOne(t.Context(), b.Session, p, 0, 100, time.Minute) }()
 		time.Sleep(time.Second)
 		b.Stop()
-		if got := <-waiting; !broker.LogStopped(got.Err) {
+		if got := <-waiting; !chainread.LogStopped(got.Err) {
 			t.Errorf("a fetch that waited at the old owner: %+v", got)
 		}
 		if m = sitetest.Must(a.Metadata(t.Context(), q))(t); len(m.Brokers) != 1 || m.Topics[0].Leaders[p.Index] != NoLeader {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/objstore"
 )
@@ -65,7 +66,7 @@ func (w *Waits) Begin(id string) (end func(error)) {
 
 // isOutage reports whether a request has failed through no fault of its sender.
 func isOutage(err error) bool {
-	if broker.Moved(err) { // another writer may be ready for the request
+	if chainread.Moved(err) { // another writer may be ready for the request
 		return false
 	}
 	return broker.IsOutage(err) || broker.Rejected(err) ||

@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/groups"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
@@ -145,7 +146,7 @@ func ShardOf(id string, shards uint32) segment.Shard {
 func (c *Coordinator) coordinates(ctx context.Context, l txn.Lane) (log broker.Log, err error) {
 	if log = c.broker.LogOf(c.chainOf(l)); !log.Exists() {
 		err = ErrNotCoordinator
-	} else if _, _, err = log.Span(ctx); broker.Moved(err) || broker.LogStopped(err) {
+	} else if _, _, err = log.Span(ctx); chainread.Moved(err) || chainread.LogStopped(err) {
 		err = ErrNotCoordinator
 	}
 	return log, err

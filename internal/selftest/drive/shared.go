@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -170,8 +171,7 @@ func (seen *sharing) inherit(ctx context.Context, s *site, consumer string) erro
 	if err != nil {
 		return err
 	}
-	src := broker.ShardSource{Local: r, Cold: s.reader, Catalog: s.catalog}
-	if seen.after, err = scanRows(src.RowsWithin(ctx, s.chain(0), 0, coldload.Bounds{})); err != nil {
+	if seen.after, err = scanRows(s.rowsAtOwner(ctx, chainread.Log{Chain: s.chain(0), Term: r.Term(0), Disk: r})); err != nil {
 		return fmt.Errorf("read shard 0 at its new owner: %w", err)
 	}
 	if seen.cursor, err = r.cursorOf(ctx, 0, consumer); err != nil {
@@ -184,6 +184,16 @@ func (seen *sharing) inherit(ctx context.Context, s *site, consumer string) erro
 	seen.next = res.First
 	seen.again, err = scanRows(s.reader.Scan(ctx, s.chain(0), 0))
 	return err
+}
+
+// rowsAtOwner reads a shard as its owner serves it: from the disk, and from the bucket what the disk lacks.
+func (s *site) rowsAtOwner(ctx context.Context, log chainread.Log) iter.Seq2[coldload.ShardRow, error] {
+	reader := &chainread.Reader{Catalog: s.catalog, Bucket: s.reader, Erasures: s.reader.Erasures(), LogOf: func(segment.Chain) chainread.Log { return log }}
+	view := chainread.View{Reader: reader, Epoch: log.Chain.Epoch}
+	return func(yield func(coldload.ShardRow, error) bool) {
+		rows := view.Rows(ctx, chainread.Query{Chain: log.Chain, Local: true, Raw: true})
+		rows(func(row chainread.Row, err error) bool { return yield(row.ShardRow, err) })
+	}
 }
 
 // judge is pure.

@@ -1,8 +1,7 @@
-package broker
+package chainread
 
 import (
 	"context"
-	"iter"
 
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
@@ -21,13 +20,13 @@ type Filter struct {
 	NewMatch func() func(row *segment.Row, partition bool) bool
 	// Passed, if set, receives the last omitted row while no later one has been delivered: periodically, at
 	// the end of a read, and whenever a follower has caught up. A caller resumes after it, because the rows
-	// since its last match may have expired by then. It is not called by FollowPrefix, which sends positions.
+	// since its last match may have expired by then. A read with a Cursor reports positions instead.
 	Passed func(last segment.Token)
 }
 
-// rowFilter applies a Filter in one goroutine.
-type rowFilter struct {
-	broker *Broker
+// RowFilter applies a Filter in one goroutine.
+type RowFilter struct {
+	reader *Reader
 	match  func(*segment.Row, bool) bool
 	passed func(segment.Token) // may be nil
 
@@ -39,19 +38,19 @@ type rowFilter struct {
 	last    segment.Token // the last of them
 }
 
-// newRowFilter returns nil for a nil Filter.
-func (b *Broker) newRowFilter(f *Filter) *rowFilter {
+// NewRowFilter returns nil for a nil Filter.
+func (r *Reader) NewRowFilter(f *Filter) *RowFilter {
 	if f == nil {
 		return nil
 	}
-	return &rowFilter{broker: b, match: f.NewMatch(), passed: f.Passed}
+	return &RowFilter{reader: r, match: f.NewMatch(), passed: f.Passed}
 }
 
-// keeps tests a row that is in the history of a term.
-func (f *rowFilter) keeps(ctx context.Context, row *coldload.ShardRow, term segment.Term) (bool, error) {
+// Keeps tests a row that is in the history of a term.
+func (f *RowFilter) Keeps(ctx context.Context, row *coldload.ShardRow, term segment.Term) (bool, error) {
 	hasAttributes := len(row.Txn) > 0 && topic.Marked(row.Txn)
 	if hasAttributes && row.Stream != f.stream {
-		partition, err := f.broker.isPartition(ctx, row.Stream)
+		partition, err := f.reader.IsPartition(ctx, row.Stream)
 		if err != nil {
 			return false, err
 		}
@@ -66,46 +65,16 @@ func (f *rowFilter) keeps(ctx context.Context, row *coldload.ShardRow, term segm
 	return false, nil
 }
 
-func (f *rowFilter) reportDue() bool { return f.omitted >= passedEvery }
+// ReportDue reports whether many rows were omitted since the last match or report.
+func (f *RowFilter) ReportDue() bool { return f.omitted >= passedEvery }
 
-// report calls Filter.Passed if the last row was omitted.
-func (f *rowFilter) report() {
+// Report calls Filter.Passed if the last row was omitted. A nil filter does nothing.
+func (f *RowFilter) Report() {
+	if f == nil {
+		return
+	}
 	if f.omitted > 0 && f.passed != nil {
 		f.passed(f.last)
 	}
 	f.omitted = 0
-}
-
-// filterRows yields the matching rows of a read, up to a limit unless that is 0.
-func (b *Broker) filterRows(ctx context.Context, filter *Filter, limit int, rows iter.Seq2[Row, error]) iter.Seq2[Row, error] {
-	return func(yield func(Row, error) bool) {
-		f, matches := b.newRowFilter(filter), 0
-		var row Row // a variable in the loop would be allocated for each row
-		var err error
-		for row, err = range rows {
-			var keep bool
-			if err == nil {
-				keep, err = f.keeps(ctx, &row.ShardRow, row.Term)
-			}
-			switch {
-			case err != nil:
-				f.report()
-				yield(Row{}, err)
-				return
-			case keep:
-				if matches++; !yield(row, nil) || matches == limit {
-					return
-				}
-			case f.reportDue():
-				f.report()
-			}
-		}
-		f.report()
-	}
-}
-
-// unfiltered returns the range in which a filtered read looks for matches.
-func (r Range) unfiltered() Range {
-	r.Filter, r.Limit, r.Borrow = nil, 0, true
-	return r
 }

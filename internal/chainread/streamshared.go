@@ -1,4 +1,4 @@
-package broker
+package chainread
 
 import (
 	"context"
@@ -16,6 +16,13 @@ import (
 // Many cursors of one stream tend to need the same few rows at about the same time. Those of a
 // small ref are downloaded once. The same limit applies to a read of the disk that is repeated.
 const maxSharedRef = 256 << 10
+
+const (
+	// entryOverhead is what an entry takes besides its rows.
+	entryOverhead = 512
+	// cacheAge is how long a deleted row or name can stay in a cache of this package.
+	cacheAge = time.Minute
+)
 
 // sharedRowBytes is what a cached row takes besides its bytes.
 const sharedRowBytes = int64(unsafe.Sizeof(coldload.Row{}))
@@ -42,18 +49,18 @@ type sharedRef struct {
 }
 
 // readShared delivers a small ref from the cache, and then the published rows after it.
-func (r *streamRead) readShared(ctx context.Context, ref *catalog.Ref, start segment.Pos) error {
-	key := sharedKey{ref.Key, r.stream, start, ref.LastPos()}
-	entry, fill := r.sharedRefs.entry(key, sharedBytes(ref)+pageOverhead)
+func (s *streamSource) readShared(ctx context.Context, ref *catalog.Ref, start segment.Pos) error {
+	key := sharedKey{ref.Key, s.name, start, ref.LastPos()}
+	entry, fill := s.view.sharedRefs.entry(key, sharedBytes(ref)+entryOverhead)
 	if fill {
-		entry.rows = r.download(ctx, key)
+		entry.rows = s.download(ctx, key)
 		close(entry.ready)
 	}
-	if err := r.deliverShared(ctx, entry, ref); err != nil || r.done() {
+	if err := s.deliverShared(ctx, entry, ref); err != nil {
 		return err
 	}
-	r.shared = false
-	return r.readPublished(ctx)
+	s.sharedRead = true
+	return s.readPublished(ctx)
 }
 
 func sharedBytes(ref *catalog.Ref) int64 {
@@ -63,30 +70,30 @@ func sharedBytes(ref *catalog.Ref) int64 {
 // readRepeated delivers the rows of a plan's refs from the cache if they are few, and fills it from
 // the disk. Among many streams, each append would otherwise cost the read a system call. Whatever
 // it does not deliver is left to the read of the disk that follows.
-func (r *streamRead) readRepeated(ctx context.Context, refs []catalog.Ref) error {
+func (s *streamSource) readRepeated(ctx context.Context, refs []catalog.Ref) error {
 	var bytes, rows int64
 	for i := range refs {
 		bytes, rows = bytes+sharedBytes(&refs[i]), rows+int64(refs[i].Rows)
 	}
-	key := sharedKey{refs[0].Key, r.stream, r.next, refs[len(refs)-1].LastPos()}
-	inEpoch := key.from.Epoch == r.number && key.to.Epoch == r.number
-	mayEndEarly := r.bounds.To != segment.Pos{} || r.bounds.Limit > 0 && int64(r.bounds.Limit) < rows
-	if bytes > maxSharedRef || !inEpoch || mayEndEarly || r.bounds.Watcher != nil {
+	key := sharedKey{refs[0].Key, s.name, s.read.next, refs[len(refs)-1].LastPos()}
+	inEpoch := key.from.Epoch == s.view.Epoch && key.to.Epoch == s.view.Epoch
+	mayEndEarly := s.read.q.To != segment.Pos{} || s.bounds().Limit > 0 && int64(s.bounds().Limit) < rows
+	if bytes > maxSharedRef || !inEpoch || mayEndEarly || s.read.q.Watcher != nil {
 		return nil
 	}
-	entry, fill := r.sharedRefs.entryIfRoom(key, bytes+pageOverhead)
+	entry, fill := s.view.sharedRefs.entryIfRoom(key, bytes+entryOverhead)
 	if entry == nil {
 		return nil
 	}
 	if fill {
-		entry.rows = r.copyFromDisk(ctx, key, rows, bytes-rows*sharedRowBytes)
+		entry.rows = s.copyFromDisk(ctx, key, rows, bytes-rows*sharedRowBytes)
 		close(entry.ready)
 	}
-	return r.deliverShared(ctx, entry, &refs[0])
+	return s.deliverShared(ctx, entry, &refs[0])
 }
 
 // copyFromDisk keeps the rows' bytes together. It returns nil after an error, as download does.
-func (r *streamRead) copyFromDisk(ctx context.Context, key sharedKey, count, bytes int64) []coldload.Row {
+func (s *streamSource) copyFromDisk(ctx context.Context, key sharedKey, count, bytes int64) []coldload.Row {
 	rows, buf := make([]coldload.Row, 0, count), make([]byte, 0, max(bytes, 0))
 	keep := func(b []byte) []byte {
 		if len(b) == 0 {
@@ -95,7 +102,7 @@ func (r *streamRead) copyFromDisk(ctx context.Context, key sharedKey, count, byt
 		buf = append(buf, b...)
 		return slices.Clip(buf[len(buf)-len(b):])
 	}
-	for row, err := range r.writer.ReadBorrowed(ctx, r.stream, key.from.Seq, key.to.Seq) {
+	for row, err := range s.log.Disk.ReadBorrowed(ctx, s.name, key.from.Seq, key.to.Seq) {
 		if err != nil {
 			return nil
 		}
@@ -103,34 +110,35 @@ func (r *streamRead) copyFromDisk(ctx context.Context, key sharedKey, count, byt
 			return nil // the disk has more than the refs, so the entry would exceed its share
 		}
 		row.Txn, row.Payload = keep(row.Txn), keep(row.Payload)
-		rows = append(rows, coldload.Row{Epoch: r.number, Row: row})
+		rows = append(rows, coldload.Row{Epoch: s.view.Epoch, Row: row})
 	}
 	return rows
 }
 
 // deliverShared takes a ref of the chain that has the entry's rows.
-func (r *streamRead) deliverShared(ctx context.Context, entry *sharedRef, ref *catalog.Ref) error {
+func (s *streamSource) deliverShared(ctx context.Context, entry *sharedRef, ref *catalog.Ref) error {
 	select {
 	case <-entry.ready:
 		wakeup.Yield(ctx)
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	erased, err := r.erasures.OfRef(ctx, ref) // the entry may be older than an erasure
+	erased, err := s.view.Erasures.OfRef(ctx, ref) // the entry may be older than an erasure
 	if err != nil {
 		return err
 	}
-	return r.deliver(func(yield func(coldload.Row, error) bool) {
+	_, err = s.deliver(ctx, func(yield func(coldload.Row, error) bool) {
 		for _, row := range entry.rows {
 			if !erased.Has(row.Seq) && !yield(row, nil) {
 				return
 			}
 		}
 	})
+	return err
 }
 
-func (r *streamRead) download(ctx context.Context, key sharedKey) (rows []coldload.Row) {
-	for row, err := range r.reader.RowsWithin(ctx, r.stream, key.from, coldload.Bounds{To: key.to}) {
+func (s *streamSource) download(ctx context.Context, key sharedKey) (rows []coldload.Row) {
+	for row, err := range s.view.Bucket.RowsWithin(ctx, s.name, key.from, coldload.Bounds{To: key.to}) {
 		if err != nil {
 			return nil // each pull then reads for itself, and reports the error
 		}
@@ -169,7 +177,7 @@ func (c *sharedRefs) add(key sharedKey, bytes int64) *sharedRef {
 	}
 	if !c.timed {
 		c.timed = true
-		time.AfterFunc(pageAge, c.expire)
+		time.AfterFunc(cacheAge, c.expire)
 	}
 	c.byKey[key] = &sharedRef{ready: make(chan struct{})}
 	c.bytes += bytes

@@ -1,9 +1,8 @@
-package broker
+package chainread
 
 import (
 	"context"
 	"errors"
-	"iter"
 
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
@@ -13,12 +12,12 @@ import (
 
 // findCommittedEnd is findEnd for a reader of committed rows. To it, a partition ends before its
 // first open row, so that a follower from there gets whole transactions.
-func (e *epoch) findCommittedEnd(ctx context.Context, stream string, r *Range, follow bool) (streamEnd, error) {
-	raw, err := e.findEnd(ctx, stream, r, follow)
+func (v *View) findCommittedEnd(ctx context.Context, stream string, r *Range, follow bool) (streamEnd, error) {
+	raw, err := v.findEnd(ctx, stream, r, follow)
 	if err != nil {
 		return raw, err
 	}
-	open, used, err := e.firstOpenRow(ctx, stream, r.From, r.To)
+	open, used, err := v.FirstOpenRow(ctx, stream, r.From, r.To)
 	if err != nil || !used {
 		return raw, err
 	}
@@ -30,11 +29,11 @@ func (e *epoch) findCommittedEnd(ctx context.Context, stream string, r *Range, f
 	}
 	hasRows, startsBeforeOpen := raw.rows > 0, !end.open || r.From.Less(open)
 	for more := hasRows && startsBeforeOpen; more; window.Tail *= 4 {
-		found, err := e.findEnd(ctx, stream, &window, follow)
+		found, err := v.findEnd(ctx, stream, &window, follow)
 		if err == nil && found.rows > 0 {
 			rows := window
 			rows.From, rows.Limit = found.start, found.rows
-			err = e.keepLast(ctx, stream, rows, r.Tail, &end)
+			err = v.keepLast(ctx, stream, rows, r.Tail, &end)
 		}
 		if err != nil {
 			return raw, err
@@ -48,14 +47,14 @@ func (e *epoch) findCommittedEnd(ctx context.Context, stream string, r *Range, f
 }
 
 // keepLast moves end to the last n committed rows of a range, if it has any.
-func (e *epoch) keepLast(ctx context.Context, stream string, r Range, n int, end *streamEnd) error {
-	all, err := e.scanCommitted(ctx, stream, r)
+func (v *View) keepLast(ctx context.Context, stream string, r Range, n int, end *streamEnd) error {
+	all, err := v.scanCommitted(ctx, stream, r)
 	if err != nil || all.rows == 0 {
 		return err
 	}
 	if end.start, end.rows = all.first, min(all.rows, n); all.rows > n {
 		r.Limit = all.rows - n + 1
-		all, err = e.scanCommitted(ctx, stream, r)
+		all, err = v.scanCommitted(ctx, stream, r)
 		end.start = later(end.start, all.last)
 	}
 	return err
@@ -67,9 +66,9 @@ type committedSpan struct {
 	first, last, open segment.Pos
 }
 
-func (e *epoch) scanCommitted(ctx context.Context, stream string, r Range) (span committedSpan, _ error) {
-	filter := commitFilter{broker: e.Broker}
-	for row, err := range filter.rows(ctx, r, func(r Range) iter.Seq2[Row, error] { return e.checkedRows(ctx, stream, &r, streamOptions{}) }) {
+func (v *View) scanCommitted(ctx context.Context, stream string, r Range) (span committedSpan, _ error) {
+	q := Query{Stream: stream, Range: r, Local: true, OnOpen: func(o Open) { span.open = o.At }, prepared: true}
+	for row, err := range v.Rows(ctx, q) {
 		if err != nil {
 			return span, err
 		}
@@ -78,27 +77,26 @@ func (e *epoch) scanCommitted(ctx context.Context, stream string, r Range) (span
 		}
 		span.rows++
 	}
-	span.open = filter.openAt
 	return span, nil
 }
 
-// firstOpenRow returns zero if no row between two positions is open. used is false if the stream
+// FirstOpenRow returns zero if no row between two positions is open. used is false if the stream
 // cannot have rows of transactions.
-func (e *epoch) firstOpenRow(ctx context.Context, stream string, from, to segment.Pos) (at segment.Pos, used bool, _ error) {
-	if partition, err := e.isPartition(ctx, stream); !partition {
+func (v *View) FirstOpenRow(ctx context.Context, stream string, from, to segment.Pos) (at segment.Pos, used bool, _ error) {
+	if partition, err := v.IsPartition(ctx, stream); !partition {
 		return at, false, err
 	}
-	view, err := e.Outcomes().Refresh(ctx)
+	view, err := v.Outcomes.Refresh(ctx)
 	if err != nil || !view.Used() {
 		return at, false, err
 	}
-	open, err := txn.LocateOpen(ctx, e.Catalog(), &view.Heads)
+	open, err := txn.LocateOpen(ctx, v.Catalog, &view.Heads)
 	if err != nil {
 		return at, true, err
 	}
-	name, partition, _ := e.prefix.Get().Parse(stream)
+	name, partition, _ := v.Topics.Get().Parse(stream)
 	bound, included := lowestBound(open, name, partition)
-	unlisted, inDoubt, err := e.streams.UnlistedBound(ctx, stream, open)
+	unlisted, inDoubt, err := v.Streams.UnlistedBound(ctx, stream, open)
 	if err != nil {
 		return at, true, err
 	}
@@ -111,14 +109,14 @@ func (e *epoch) firstOpenRow(ctx context.Context, stream string, from, to segmen
 	if bound.Epoch != 0 {
 		from = later(from, bound.Next())
 	}
-	span, err := e.scanCommitted(ctx, stream, Range{From: from, To: to})
+	span, err := v.scanCommitted(ctx, stream, Range{From: from, To: to})
 	for range MaxTurns { // deleted and lost rows are in no reader's way
 		gone, ok := errors.AsType[*coldload.ReadError](err)
 		if !ok || !from.Less(gone.First) {
 			break
 		}
 		from = gone.First
-		span, err = e.scanCommitted(ctx, stream, Range{From: from, To: to})
+		span, err = v.scanCommitted(ctx, stream, Range{From: from, To: to})
 	}
 	if IsAbsent(err) || errors.Is(err, localtier.ErrNotOwner) { // this process sees no row there
 		err = nil

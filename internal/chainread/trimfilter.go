@@ -1,4 +1,4 @@
-package broker
+package chainread
 
 import (
 	"context"
@@ -22,31 +22,36 @@ const (
 	trimBatchBytes = 256 << 10
 )
 
-// trimFilter applies trims, deletes and erasures to rows from a writer's files, which know nothing of them.
-type trimFilter struct {
+// TrimFilter applies trims, deletes and erasures to rows from a writer's files, which know nothing of them.
+type TrimFilter struct {
 	catalog catalog.Catalog
-	// erasures and chain are for apply, which omits an erased row even if strict is set.
+	// erasures and chain are for Apply, which omits an erased row even if Strict is set.
 	erasures *erasure.Cache
 	chain    segment.Chain
-	// liveAt is a time at which none of the rows had been trimmed, or zero. For apply, they must
+	// LiveAt is a time at which none of the rows had been trimmed, or zero. For Apply, they must
 	// have been unpublished then, which also rules out an erasure.
-	liveAt time.Time
-	// strict makes a trimmed row an error, as in a stream read. A shard read omits it.
-	strict bool
-	// fromStart omits the trimmed rows before the first live one, even if strict is set.
-	fromStart bool
+	LiveAt time.Time
+	// Strict makes a trimmed row an error, as in a stream read. A shard read omits it.
+	Strict bool
+	// FromStart omits the trimmed rows before the first live one, even if Strict is set.
+	FromStart bool
 
 	trims    catalog.Trims
 	loadedAt time.Time
 }
 
-// apply filters rows of one epoch. Their bytes must stay valid after they are yielded.
-func (f *trimFilter) apply(ctx context.Context, rows iter.Seq2[coldload.ShardRow, error]) iter.Seq2[coldload.ShardRow, error] {
+// NewTrimFilter returns a filter for one read of a chain's rows.
+func (r *Reader) NewTrimFilter(c segment.Chain) *TrimFilter {
+	return &TrimFilter{catalog: r.Catalog, erasures: r.Erasures, chain: c}
+}
+
+// Apply filters rows of one epoch. Their bytes must stay valid after they are yielded.
+func (f *TrimFilter) Apply(ctx context.Context, rows iter.Seq2[coldload.ShardRow, error]) iter.Seq2[coldload.ShardRow, error] {
 	return func(yield func(coldload.ShardRow, error) bool) {
 		var batch []coldload.ShardRow
 		size := 0
 		for row, err := range rows {
-			if err != nil || time.Since(f.liveAt) < TrimCheckEvery {
+			if err != nil || time.Since(f.LiveAt) < TrimCheckEvery {
 				if !f.flush(ctx, batch, yield) || !yield(row, err) || err != nil {
 					return
 				}
@@ -64,20 +69,20 @@ func (f *trimFilter) apply(ctx context.Context, rows iter.Seq2[coldload.ShardRow
 	}
 }
 
-// isLive is apply for the next row of a read of one stream, which needs no batches. The caller omits erased rows.
-func (f *trimFilter) isLive(ctx context.Context, row *coldload.ShardRow) (bool, error) {
-	if time.Since(f.liveAt) < TrimCheckEvery {
+// isLive is Apply for the next row of a read of one stream, which needs no batches. The caller omits erased rows.
+func (f *TrimFilter) isLive(ctx context.Context, row *coldload.ShardRow) (bool, error) {
+	if time.Since(f.LiveAt) < TrimCheckEvery {
 		return true, nil
 	}
 	live, err := f.checkFirst(ctx, []coldload.ShardRow{*row})
 	if live {
-		f.liveAt = f.loadedAt // the rows after a live one were live too
+		f.LiveAt = f.loadedAt // the rows after a live one were live too
 	}
 	return live, err
 }
 
 // flush yields the live rows of a batch and reports whether the read continues.
-func (f *trimFilter) flush(ctx context.Context, batch []coldload.ShardRow, yield func(coldload.ShardRow, error) bool) bool {
+func (f *TrimFilter) flush(ctx context.Context, batch []coldload.ShardRow, yield func(coldload.ShardRow, error) bool) bool {
 	if len(batch) == 0 {
 		return true
 	}
@@ -103,23 +108,23 @@ func (f *trimFilter) flush(ctx context.Context, batch []coldload.ShardRow, yield
 }
 
 // checkFirst reports whether the first row is live, or fails if it must not be omitted.
-func (f *trimFilter) checkFirst(ctx context.Context, rows []coldload.ShardRow) (live bool, _ error) {
+func (f *TrimFilter) checkFirst(ctx context.Context, rows []coldload.ShardRow) (live bool, _ error) {
 	row := &rows[0]
 	from, err := f.liveFrom(ctx, rows)
 	switch {
 	case err != nil:
 		return false, err
 	case row.Seq >= from:
-		f.fromStart = false
+		f.FromStart = false
 		return true, nil
-	case f.strict && !f.fromStart:
+	case f.Strict && !f.FromStart:
 		return false, f.overtaken(ctx, row.Stream, segment.Pos{Epoch: row.Epoch, Seq: row.Seq})
 	}
 	return false, nil
 }
 
 // liveFrom is the first live seq of the first row's stream. A lookup covers all the rows.
-func (f *trimFilter) liveFrom(ctx context.Context, rows []coldload.ShardRow) (segment.Seq, error) {
+func (f *TrimFilter) liveFrom(ctx context.Context, rows []coldload.ShardRow) (segment.Seq, error) {
 	if time.Since(f.loadedAt) >= TrimCheckEvery {
 		f.trims = catalog.Trims{}
 		defer func() { f.loadedAt = time.Now() }()
@@ -136,7 +141,7 @@ func (f *trimFilter) liveFrom(ctx context.Context, rows []coldload.ShardRow) (se
 }
 
 // overtaken is the error of a stream read whose next row was trimmed.
-func (f *trimFilter) overtaken(ctx context.Context, stream string, at segment.Pos) error {
+func (f *TrimFilter) overtaken(ctx context.Context, stream string, at segment.Pos) error {
 	s, err := f.catalog.Stream(ctx, stream)
 	absent := errors.Is(err, catalog.ErrNotFound)
 	if err != nil && !absent {

@@ -1,4 +1,4 @@
-package broker
+package chainread
 
 import (
 	"cmp"
@@ -26,37 +26,42 @@ type streamEnd struct {
 	open bool
 }
 
-// seekEnd replaces a range's tail with a position, and returns how many rows follow it.
-func (s *Session) seekEnd(ctx context.Context, stream string, r *Range, follow bool) (rows int, _ error) {
+// End is the result of SeekEnd.
+type End struct {
+	Rows int // that follow the new start
+	// BeforeOpen means that a row of an open Kafka transaction follows them.
+	BeforeOpen bool
+}
+
+// SeekEnd replaces a range's tail with a position. For a follower, a stream without rows is no error.
+func (v *View) SeekEnd(ctx context.Context, stream string, r *Range, follow bool) (End, error) {
 	if r.Token != nil {
-		if err := s.reader.Check(ctx, stream, *r.Token); err != nil {
-			return 0, err
+		if err := v.Bucket.Check(ctx, stream, *r.Token); err != nil {
+			return End{}, err
 		}
 	}
-	end, err := s.findCommittedEnd(ctx, stream, r, follow)
+	end, err := v.findCommittedEnd(ctx, stream, r, follow)
 	switch {
 	case err == nil, follow && IsAbsent(err):
-	case errors.Is(err, catalog.ErrNotFound) && s.writer != nil && end.claim == nil && !r.Published:
-		return 0, cmp.Or(s.servedElsewhere(ctx, stream), noStream(stream)) // its owner may have unpublished rows
+	case errors.Is(err, catalog.ErrNotFound) && v.Disk != nil && end.claim == nil && !r.Published:
+		return End{}, cmp.Or(v.ServedElsewhere(ctx, stream), NoStream(stream)) // its owner may have unpublished rows
 	default:
-		return 0, asNoStream(stream, err)
+		return End{}, AsNoStream(stream, err)
 	}
 	if r.From.Less(end.start) {
 		r.From, r.Token, r.Start = end.start, nil, end.claim
 	}
-	if end.open && !follow && r.Tail > 0 {
-		s.stoppedAtOpen.Store(true)
-	}
-	return end.rows, nil
+	return End{Rows: end.rows, BeforeOpen: end.open}, nil
 }
 
-// IsAbsent reports that a stream has no rows in the bucket. It may have unpublished ones.
-func IsAbsent(err error) bool {
-	return errors.Is(err, catalog.ErrNotFound) || errors.Is(err, coldload.ErrDeleted)
+// CountBack returns where the last r.Tail rows of a range start, and how many there are. It counts the rows of all transactions.
+func (v *View) CountBack(ctx context.Context, stream string, r Range) (start segment.Pos, rows int, _ error) {
+	end, err := v.findEnd(ctx, stream, &r, false)
+	return end.start, end.rows, err
 }
 
-func (b *Broker) findEnd(ctx context.Context, stream string, r *Range, follow bool) (end streamEnd, err error) {
-	search := localSearch{log: b.StreamLog(stream), stream: stream, want: r, cold: r.bounds()}
+func (v *View) findEnd(ctx context.Context, stream string, r *Range, follow bool) (end streamEnd, err error) {
+	search := localSearch{catalog: v.Catalog, log: v.StreamLog(stream), stream: stream, want: r, cold: r.bounds()}
 	if search.log.Exists() && !r.Published {
 		switch err := search.run(ctx); {
 		case err == nil:
@@ -70,7 +75,7 @@ func (b *Broker) findEnd(ctx context.Context, stream string, r *Range, follow bo
 	if search.exists && end.claim != nil && end.rows == r.Tail {
 		return end, nil
 	}
-	start, rows, err := b.reader.TailStart(ctx, stream, r.From, search.cold, r.Tail-end.rows)
+	start, rows, err := v.Bucket.TailStart(ctx, stream, r.From, search.cold, r.Tail-end.rows)
 	switch {
 	case search.exists && IsAbsent(err):
 		return end, nil
@@ -82,9 +87,10 @@ func (b *Broker) findEnd(ctx context.Context, stream string, r *Range, follow bo
 
 // localSearch looks backwards through the rows that only a stream's owner has.
 type localSearch struct {
-	log    Log
-	stream string
-	want   *Range
+	catalog catalog.Catalog
+	log     Log
+	stream  string
+	want    *Range
 
 	end    streamEnd
 	cold   coldload.Bounds // what remains to be searched in the bucket
@@ -99,7 +105,7 @@ func (l *localSearch) run(ctx context.Context) error {
 			return err
 		}
 	}
-	return errTooManyTurns
+	return ErrTooManyTurns
 }
 
 func (l *localSearch) search(ctx context.Context) error {
@@ -108,12 +114,12 @@ func (l *localSearch) search(ctx context.Context) error {
 		return err
 	}
 	// The plan is newer than first, so it includes every row that has left the disk.
-	p, err := l.log.epoch.catalog.Plan(ctx, catalog.PlanRequest{Stream: l.stream, From: l.log.pos(1), Limit: 1})
+	p, err := l.catalog.Plan(ctx, catalog.PlanRequest{Stream: l.stream, From: l.log.pos(1), Limit: 1})
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return err
 	}
 	floor := later(l.log.pos(max(first, 1)), later(p.LiveFrom, p.Stream.Last.Next()))
-	if floor.Epoch != l.log.chain.Epoch {
+	if floor.Epoch != l.log.Chain.Epoch {
 		return localtier.ErrClosed
 	}
 	l.end = streamEnd{start: l.log.pos(max(next, floor.Seq))}
@@ -144,8 +150,8 @@ func nextTailWindow(width segment.Seq, rows int) segment.Seq {
 func (l *localSearch) count(ctx context.Context, from, to segment.Seq) (read int, _ error) {
 	r := l.want
 	minTime, maxTime := l.cold.MinTime(), l.cold.MaxTime()
-	wanted, gaps := holes.Tail{Want: r.Tail - l.end.rows, From: r.From, To: r.To}, r.watcher.IfGaps()
-	for row, err := range l.log.epoch.writerRows(ctx, l.stream, from, to, r.watcher) {
+	wanted, gaps := holes.Tail{Want: r.Tail - l.end.rows, From: r.From, To: r.To}, r.Watcher.IfGaps()
+	for row, err := range l.log.watchedRows(ctx, l.stream, from, to, r.Watcher) {
 		if err != nil {
 			return read, err
 		}

@@ -1,4 +1,4 @@
-package broker
+package chainread
 
 import (
 	"context"
@@ -39,10 +39,10 @@ func TestStalledLocalReadHonoursTrim(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			cat := &oneTrim{Catalog: memory.New(memory.Options{})}
-			f := trimFilter{catalog: cat, erasures: erasure.None(), liveAt: time.Now(), strict: strict}
+			f := TrimFilter{catalog: cat, erasures: erasure.None(), LiveAt: time.Now(), Strict: strict}
 			var got []segment.Seq
 			var end error
-			for row, err := range f.apply(t.Context(), rows) {
+			for row, err := range f.Apply(t.Context(), rows) {
 				got, end, cat.live = append(got, row.Seq), err, segment.Pos{Epoch: 1, Seq: 5}
 				time.Sleep(TrimCheckEvery)
 			}

@@ -1,4 +1,4 @@
-package broker
+package chainread
 
 import (
 	"context"
@@ -15,29 +15,53 @@ import (
 // A read fails at the ranges that a rebuild marked as lost. Where the rebuild could not tell which
 // rows or streams to mark, every read that may lack rows fails here, until an operator accepts the loss.
 
+// CheckLosses returns coldload.ErrLost if the rows of a query may have such a gap. For a prefix, that also
+// applies if the catalog lists no rows to read, because a lost stream is not listed.
+func (v *View) CheckLosses(ctx context.Context, q *Query) error {
+	switch {
+	case q.Stream != "":
+		return v.checkStreamLosses(ctx, q.Stream, q.From, q.To)
+	case q.Prefix != nil:
+		return v.CheckPrefixLosses(ctx, q.From, q.To, func(lossy segment.Chain) bool { return lossy == q.Chain })
+	}
+	return v.checkShardLosses(ctx, q.Chain)
+}
+
+// CheckPartitionLosses returns coldload.ErrLost if a partition's rows from a position on may have a gap that
+// a rebuild could not locate. Offsets skip the other losses.
+func (v *View) CheckPartitionLosses(ctx context.Context, stream string, from segment.Pos) error {
+	found, err := v.unmarkedLosses(ctx, from, segment.Pos{})
+	for i := range found {
+		if f := &found[i]; f.IsUnlocated() && f.Shard == segment.ShardOf(stream, f.Shards) {
+			return unacceptedLoss(fmt.Sprintf("stream %q", stream), f)
+		}
+	}
+	return err
+}
+
 // unmarkedLosses returns the findings in the epochs of a range that have rows without a mark.
-func (e *epoch) unmarkedLosses(ctx context.Context, from, to segment.Pos) ([]lostrows.Finding, error) {
-	if max(from.Epoch, 1) >= e.number {
+func (v *View) unmarkedLosses(ctx context.Context, from, to segment.Pos) ([]lostrows.Finding, error) {
+	if max(from.Epoch, 1) >= v.Epoch {
 		return nil, nil // a rebuild opens a new epoch
 	}
-	found, err := e.allUnmarkedLosses(ctx)
+	found, err := v.allUnmarkedLosses(ctx)
 	return slices.DeleteFunc(found, func(f lostrows.Finding) bool {
 		return f.Epoch < from.Epoch || to.Epoch != 0 && to.Epoch < f.Epoch
 	}), err
 }
 
 // allUnmarkedLosses stops asking once there is none, because a rebuild stops every process of the old catalog.
-func (b *Broker) allUnmarkedLosses(ctx context.Context) ([]lostrows.Finding, error) {
-	if b.noUnmarkedLoss.Load() {
+func (r *Reader) allUnmarkedLosses(ctx context.Context) ([]lostrows.Finding, error) {
+	if r.noUnmarkedLoss.Load() {
 		return nil, nil
 	}
-	found, err := lostrows.Unaccepted(ctx, b.catalog)
+	found, err := lostrows.Unaccepted(ctx, r.Catalog)
 	if err != nil {
 		return nil, err
 	}
 	found = slices.DeleteFunc(found, func(f lostrows.Finding) bool { return !f.HasUnmarkedRows() })
 	if len(found) == 0 {
-		b.noUnmarkedLoss.Store(true)
+		r.noUnmarkedLoss.Store(true)
 	}
 	return found, nil
 }
@@ -50,8 +74,8 @@ func spansUnattributed(f *lostrows.Finding, from, to segment.Pos) bool {
 }
 
 // checkStreamLosses returns coldload.ErrLost if a range of a stream may lack rows without a mark.
-func (e *epoch) checkStreamLosses(ctx context.Context, stream string, from, to segment.Pos) error {
-	found, err := e.unmarkedLosses(ctx, from, to)
+func (v *View) checkStreamLosses(ctx context.Context, stream string, from, to segment.Pos) error {
+	found, err := v.unmarkedLosses(ctx, from, to)
 	if err != nil {
 		return err
 	}
@@ -59,7 +83,7 @@ func (e *epoch) checkStreamLosses(ctx context.Context, stream string, from, to s
 	if len(found) == 0 {
 		return nil
 	}
-	p, err := e.catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
+	p, err := v.Catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, Limit: 1})
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return err
 	}
@@ -78,11 +102,11 @@ func (e *epoch) checkStreamLosses(ctx context.Context, stream string, from, to s
 }
 
 // checkShardLosses is checkStreamLosses for a chain, which has a mark for the rows of unknown streams.
-func (e *epoch) checkShardLosses(ctx context.Context, c segment.Chain) error {
-	if c.Epoch >= e.number && e.role != RoleCommand { // a command's session can be in an earlier epoch
+func (v *View) checkShardLosses(ctx context.Context, c segment.Chain) error {
+	if c.Epoch >= v.Epoch && !v.MayLag {
 		return nil
 	}
-	found, err := e.allUnmarkedLosses(ctx)
+	found, err := v.allUnmarkedLosses(ctx)
 	for i := range found {
 		if f := &found[i]; f.Chain() == c && f.IsUnlocated() {
 			return unacceptedLoss("the shard", f)
@@ -91,31 +115,13 @@ func (e *epoch) checkShardLosses(ctx context.Context, c segment.Chain) error {
 	return err
 }
 
-// checkPrefixLosses is checkStreamLosses for a read of streams that are selected by name, in the
+// CheckPrefixLosses is checkStreamLosses for a read of streams that are selected by name, in the
 // wanted chains.
-func (e *epoch) checkPrefixLosses(ctx context.Context, from, to segment.Pos, wanted func(segment.Chain) bool) error {
-	found, err := e.unmarkedLosses(ctx, from, to)
+func (v *View) CheckPrefixLosses(ctx context.Context, from, to segment.Pos, wanted func(segment.Chain) bool) error {
+	found, err := v.unmarkedLosses(ctx, from, to)
 	for i := range found {
 		if f := &found[i]; wanted(f.Chain()) && (f.IsUnlocated() || spansUnattributed(f, from, to)) {
 			return unacceptedLoss("a selected stream", f)
-		}
-	}
-	return err
-}
-
-// CheckChainLosses is checkPrefixLosses for one chain from a seq on. It also applies if the catalog
-// lists no rows to read there, because a lost stream is not listed.
-func (s *Session) CheckChainLosses(ctx context.Context, c segment.Chain, from segment.Seq) error {
-	return s.checkPrefixLosses(ctx, segment.Pos{Epoch: c.Epoch, Seq: from}, segment.Pos{}, func(lossy segment.Chain) bool { return lossy == c })
-}
-
-// CheckVerified returns coldload.ErrLost if a partition's rows from a position on may have a gap that
-// a rebuild could not locate. Offsets skip the other losses.
-func (v *StreamView) CheckVerified(ctx context.Context, from segment.Pos) error {
-	found, err := v.epoch.unmarkedLosses(ctx, from, segment.Pos{})
-	for i := range found {
-		if f := &found[i]; f.IsUnlocated() && f.Shard == segment.ShardOf(v.stream, f.Shards) {
-			return unacceptedLoss(fmt.Sprintf("stream %q", v.stream), f)
 		}
 	}
 	return err

@@ -1,4 +1,4 @@
-package broker
+package chainread
 
 import (
 	"context"
@@ -28,7 +28,7 @@ type recentPlans struct {
 
 	mu       sync.Mutex
 	bytes    int64
-	byStream map[string]*recentPlan // emptied after pageAge, so that no purged name stays
+	byStream map[string]*recentPlan // emptied after cacheAge, so that no purged name stays
 }
 
 // recentPlan is immutable. Its plan is zero if the catalog lacked the stream.
@@ -131,7 +131,7 @@ func (c *recentPlans) put(stream string, p *recentPlan) {
 	defer c.mu.Unlock()
 	if c.byStream == nil {
 		c.byStream = map[string]*recentPlan{}
-		time.AfterFunc(pageAge, c.clear)
+		time.AfterFunc(cacheAge, c.clear)
 	}
 	c.remove(stream)
 	if c.bytes+p.bytes() <= c.maxBytes {

@@ -1,4 +1,4 @@
-package broker
+package chainread
 
 import (
 	"context"
@@ -10,10 +10,10 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// deletedRows checks rows that have waited in a queue or a cache. Any process can delete them, so only
+// DeletedRows checks rows that have waited in a queue or a cache. Any process can delete them, so only
 // the catalog knows. It reflects every delete, trim, erasure and expiry that preceded its creation, and
 // keeps the results of its queries. It is not safe for concurrent use.
-type deletedRows struct {
+type DeletedRows struct {
 	catalog  catalog.Catalog
 	erasures *erasure.Cache
 	chains   map[segment.Chain]chainTrims
@@ -26,12 +26,13 @@ type chainTrims struct {
 	from        segment.Seq // streams is valid from this row on
 }
 
-func newDeletedRows(cat catalog.Catalog, erasures *erasure.Cache) *deletedRows {
-	return &deletedRows{catalog: cat, erasures: erasures, chains: map[segment.Chain]chainTrims{}}
+// NewDeletedRows returns a check that has made no query yet.
+func (r *Reader) NewDeletedRows() *DeletedRows {
+	return &DeletedRows{catalog: r.Catalog, erasures: r.Erasures, chains: map[segment.Chain]chainTrims{}}
 }
 
-// hasAny takes the streams and seqs of some rows of a chain, and the lowest of those seqs.
-func (d *deletedRows) hasAny(ctx context.Context, chain segment.Chain, first segment.Seq, rows iter.Seq2[string, segment.Seq]) (bool, error) {
+// HasAny takes the streams and seqs of some rows of a chain, and the lowest of those seqs.
+func (d *DeletedRows) HasAny(ctx context.Context, chain segment.Chain, first segment.Seq, rows iter.Seq2[string, segment.Seq]) (bool, error) {
 	c, err := d.trimsFrom(ctx, chain, first)
 	if err != nil {
 		return false, err
@@ -60,7 +61,7 @@ func (d *deletedRows) hasAny(ctx context.Context, chain segment.Chain, first seg
 	return false, nil
 }
 
-func (d *deletedRows) trimsFrom(ctx context.Context, chain segment.Chain, first segment.Seq) (chainTrims, error) {
+func (d *DeletedRows) trimsFrom(ctx context.Context, chain segment.Chain, first segment.Seq) (chainTrims, error) {
 	if c, ok := d.chains[chain]; ok && c.from <= first {
 		return c, nil
 	}
