@@ -23,7 +23,7 @@ func (s chainSource) check(ctx context.Context, tok segment.Token) error {
 	return s.read.view.Bucket.CheckShard(ctx, s.read.chain.Shard, tok)
 }
 
-func (chainSource) finish(context.Context) error { return nil }
+func (chainSource) finish(context.Context, error) error { return nil }
 
 func (s chainSource) readBucket(ctx context.Context) error {
 	if s.read.q.Cursor != nil {
@@ -64,7 +64,7 @@ func (s chainSource) scan(ctx context.Context, last segment.Seq) error {
 		if last != 0 && r.next.Seq > last {
 			return 0, nil
 		}
-		return s.deliver(ctx, r.termIn(r.chain.Epoch), r.view.Bucket.ScanWithin(ctx, r.chain, r.next.Seq, b))
+		return s.deliver(ctx, r.termIn(r.chain.Epoch), last, r.view.Bucket.ScanWithin(ctx, r.chain, r.next.Seq, b))
 	})
 	// A scan yields all rows before an accepted loss, and reports it even if it follows them.
 	if lost, ok := errors.AsType[*coldload.ScanError](err); ok && lost.Accepted() && last != 0 && lost.At > last {
@@ -87,12 +87,15 @@ func (s chainSource) findStart(ctx context.Context) error {
 	return nil
 }
 
-// deliver gives a term to the rows that have none, and returns how many it has offered.
-func (s chainSource) deliver(ctx context.Context, term segment.Term, rows iter.Seq2[coldload.ShardRow, error]) (count int, err error) {
+// deliver gives a term to the rows that have none, and returns how many it has offered. With last 0, there is no bound.
+func (s chainSource) deliver(ctx context.Context, term segment.Term, last segment.Seq, rows iter.Seq2[coldload.ShardRow, error]) (count int, err error) {
 	var row Row // reused, because copying a struct whose small fields were just set stalls the processor
 	for row.ShardRow, err = range rows {
 		if err != nil {
 			return count, err
+		}
+		if last != 0 && row.Seq > last {
+			break
 		}
 		if own := cmp.Or(row.ShardRow.Term, term); row.Term != own {
 			row.Term = own
@@ -128,7 +131,17 @@ func (s chainSource) readDisk(ctx context.Context, log Log) error {
 	if err != nil {
 		return err
 	}
-	return s.deliverSelected(ctx, log, end, liveAt)
+	if err := s.deliverSelected(ctx, log, end, liveAt); err != nil {
+		return err
+	}
+	return s.checkStillOwned(log) // otherwise the next round finds out whether those rows have survived
+}
+
+func (s chainSource) checkStillOwned(log Log) error {
+	if s.read.view.LogOf(log.Chain).Term != log.Term {
+		return &localtier.NotOwnerError{Shard: log.Chain.Shard}
+	}
+	return nil
 }
 
 // awaitSelected passes the rows of other streams by the log's index, until there are selected rows
@@ -142,8 +155,8 @@ func (s chainSource) awaitSelected(ctx context.Context, log Log, wait time.Durat
 		if err != nil {
 			return 0, liveAt, err
 		}
-		if r.view.LogOf(log.Chain).Term != log.Term { // the index may be that of a later term
-			return 0, liveAt, &localtier.NotOwnerError{Shard: log.Chain.Shard}
+		if err := s.checkStillOwned(log); err != nil { // the index may be that of a later term
+			return 0, liveAt, err
 		}
 		for stream := range ends {
 			if r.q.Prefix.Has(stream) {
@@ -188,7 +201,7 @@ func (s chainSource) deliverDisk(ctx context.Context, log Log, last segment.Seq,
 	}
 	trims := r.view.NewTrimFilter(r.chain)
 	trims.LiveAt = liveAt
-	_, err := s.deliver(ctx, log.Term, trims.Apply(ctx, rows))
+	_, err := s.deliver(ctx, log.Term, last, trims.Apply(ctx, rows))
 	return err
 }
 

@@ -18,7 +18,7 @@ func (r *Read) readLog(ctx context.Context, at Origin) error {
 	}
 	err := r.readAllTurns(ctx, at)
 	if err == nil {
-		return r.source.finish(ctx)
+		return r.source.finish(ctx, nil)
 	}
 	keepsToTerm := r.q.Origin.Term != 0 || r.q.Local
 	switch {
@@ -67,7 +67,9 @@ func (r *Read) readAfterHandover(ctx context.Context, moved error) error {
 		end = to.Seq + 1
 	}
 	complete := r.view.publishedUpTo(ctx, r.chain, r.q.Origin.Term, end)
-	if last := (segment.Pos{Epoch: r.chain.Epoch, Seq: end - 1}); end > 1 && r.q.Origin.Term != 0 && (r.q.To == segment.Pos{} || last.Less(r.q.To)) {
+	last := segment.Pos{Epoch: r.chain.Epoch, Seq: end - 1}
+	endsLater := r.q.To == segment.Pos{} || last.Less(r.q.To)
+	if end > 1 && r.q.Origin.Term != 0 && endsLater {
 		r.q.To = last
 	}
 	if err := r.source.readBucket(ctx); err != nil {
@@ -76,7 +78,7 @@ func (r *Read) readAfterHandover(ctx context.Context, moved error) error {
 	if !complete {
 		return moved
 	}
-	return r.source.finish(ctx)
+	return r.source.finish(ctx, moved)
 }
 
 // publishedUpTo reports whether the bucket has a term's rows before end, which is 0 if the

@@ -38,7 +38,8 @@ type source interface {
 	// check returns an error unless a token is in the history.
 	check(ctx context.Context, tok segment.Token) error
 	// finish follows a read that has reached its end without another process. It reports a selection that names nothing.
-	finish(ctx context.Context) error
+	// moved is the error with which the shard has left this process during the read, or nil.
+	finish(ctx context.Context, moved error) error
 }
 
 // Read is one read of a Query. One goroutine may use it.
@@ -261,7 +262,7 @@ func (r *Read) readWithoutOwner(ctx context.Context, failure error) error {
 		if err := r.readBucket(ctx); err != nil {
 			return err
 		}
-		return r.source.finish(ctx)
+		return r.source.finish(ctx, nil)
 	}
 	if cameHere := r.origin.Term != 0 && tried.Term == 0; cameHere && !isCursor {
 		return errNextRound

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"net/http"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -106,7 +108,7 @@ func TestNoKindOfReadEndsBeforeTheRowsOfADeadOwner(t *testing.T) {
 		d.publish("a")
 		d.append("b")
 		d.writer.Kill()
-		reader := d.askingOwner()
+		reader := d.command(&httpapi.Remote{Transport: refused{}})
 		for name, kind := range kinds {
 			if kind.waits || kind.forwarded {
 				continue
@@ -117,6 +119,10 @@ func TestNoKindOfReadEndsBeforeTheRowsOfADeadOwner(t *testing.T) {
 		}
 	})
 }
+
+type refused struct{}
+
+func (refused) RoundTrip(*http.Request) (*http.Response, error) { return nil, syscall.ECONNREFUSED }
 
 // collect joins the payloads of the rows that arrive within half a minute.
 func collect(t *testing.T, b *broker.Broker, read func(context.Context, *broker.Session) rows) (string, error) {

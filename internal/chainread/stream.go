@@ -236,7 +236,7 @@ func (s *streamSource) deliverDisk(ctx context.Context, trims *TrimFilter) error
 }
 
 // finish returns an error if neither the bucket nor the writer has the stream.
-func (s *streamSource) finish(ctx context.Context) error {
+func (s *streamSource) finish(ctx context.Context, moved error) error {
 	r := s.read
 	usesWriter := s.view.Disk != nil && !r.q.Published
 	if usesWriter && r.next.Epoch > s.view.Epoch {
@@ -247,8 +247,8 @@ func (s *streamSource) finish(ctx context.Context) error {
 	if s.found || r.advanced {
 		return nil
 	}
-	if s.deleted != nil {
-		return s.deleted
+	if err := cmp.Or(s.deleted, moved); err != nil {
+		return err
 	}
 	if usesWriter && !s.log.Exists() {
 		if err := s.referral(ctx); err != nil {
