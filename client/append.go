@@ -80,32 +80,10 @@ type Appended struct {
 // result, condition, context and error. Up to four calls are sent at once. Further ones may wait for
 // the request before them, but at most 5 ms.
 func (c *Client) Append(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Appended, error) {
-	if o.Key != "" { // a key belongs to a whole request
-		return c.appendOnce(ctx, stream, rows, o)
-	}
-	if dataBytes(rows)+lineCost*len(rows) >= gatherBytes {
-		return c.combiner.appendAlone(ctx, stream, rows, o)
-	}
-	return c.combiner.append(ctx, stream, rows, o)
-}
-
-// needsProducer reports whether the caller leaves it to the client to make retries safe.
-func (o *AppendOptions) needsProducer() bool {
-	return o.Key == "" && o.Producer == "" && o.Sequence == 0 && !o.AtMostOnce
+	return c.combiner.append(ctx, stream, rows, o, nil)
 }
 
 func appendOp(stream string) string { return "append to " + strconv.Quote(stream) }
-
-// appendOnce appends under the key or producer of the options, or else under a new key.
-func (c *Client) appendOnce(ctx context.Context, stream string, rows []segment.Row, o AppendOptions) (Appended, error) {
-	q, err := c.appendCall(stream, rows, o)
-	if err != nil {
-		return Appended{}, fmt.Errorf("append to %q: %w", stream, err)
-	}
-	out, err := c.postRows(ctx, q, len(rows))
-	out.Repeated = out.Repeated && o.ReportRepeat && (o.Key != "" || o.Producer != "")
-	return out.Appended, err
-}
 
 // appendResponse is a server's result for one stream.
 type appendResponse struct {
@@ -114,23 +92,29 @@ type appendResponse struct {
 	Pending bool `json:"pending"`
 }
 
-// postRows makes the call of a single-stream append.
-func (c *Client) postRows(ctx context.Context, q *call, rows int) (out appendResponse, _ error) {
+// post sends an append to the single-stream route, with retries, and records its result.
+func (c *Client) post(ctx context.Context, p *pendingAppend) error {
+	q, err := c.appendCall(p)
+	if err != nil {
+		return callError(appendOp(p.stream), false, err)
+	}
 	a, err := c.do(ctx, q)
 	if err != nil {
-		return out, err
+		return err
 	}
+	var out appendResponse
 	err = a.into(&out)
 	// Whoever acknowledged is asked by Flush.
 	c.tookRows(a.taker(), out.Shard)
-	if err == nil && !out.places(rows) {
+	if err == nil && !out.places(len(p.rows)) {
 		err = fmt.Errorf("%w: %s did not return the rows' positions: %.200q", ErrAnswer, a.server, a.body)
 	}
 	if err != nil {
-		return appendResponse{}, fmt.Errorf("%s: %w: %w", q.op, ErrUnknown, err)
+		return fmt.Errorf("%s: %w: %w", q.op, ErrUnknown, err)
 	}
 	out.Repeated = out.Repeated && !a.uncertain
-	return out, nil
+	p.succeed(out.Appended, out.Pending)
+	return nil
 }
 
 // places says whether so many rows stand there. What else answers at an address, a proxy's page
@@ -139,45 +123,46 @@ func (a *Appended) places(rows int) bool {
 	return a.Epoch != 0 && a.First != 0 && a.Last >= a.First && uint64(a.Last-a.First) == uint64(rows)-1 //nolint:gosec // 1 or more
 }
 
-func (c *Client) appendCall(stream string, rows []segment.Row, o AppendOptions) (*call, error) {
-	if err := o.check(stream, rows); err != nil {
-		return nil, err
-	}
-	b, err := c.body.of(rows, o.ExactTimes, c.compressFrom(), c.plain.Load())
+// appendCall sends an append under its producer or key, or else under a new key.
+func (c *Client) appendCall(p *pendingAppend) (*call, error) {
+	o := p.options
+	b, err := c.body.of(p.rows, o.ExactTimes, c.compressFrom(), c.plain.Load())
 	if err != nil {
 		return nil, err
 	}
 	q := &call{
-		op: appendOp(stream), method: http.MethodPost,
-		path: "/v1/streams/" + segmentOf(stream) + "/rows", query: url.Values{},
-		place: c.ownerPlace(stream), repeat: !o.AtMostOnce,
+		op: appendOp(p.stream), method: http.MethodPost,
+		path:  "/v1/streams/" + segmentOf(p.stream) + "/rows",
+		place: c.ownerPlace(p.stream), repeat: !o.AtMostOnce,
 	}
-	q.setRows(b, o.Ack)
+	q.setRows(b, p)
 	if o.IfLast != "" {
 		q.query.Set("if_last", o.IfLast) // an older server refuses this, but would ignore If-Match
 	}
 	switch {
-	case o.Producer != "":
-		q.query.Set("producer", o.Producer)
-		q.query.Set("sequence", strconv.FormatUint(o.Sequence, 10))
-	case !o.AtMostOnce:
-		if o.Key == "" {
-			o.Key = uuid.NewString()
-		}
+	case p.producer.Name != "":
+		q.query.Set("producer", p.producer.Name)
+		q.query.Set("sequence", strconv.FormatUint(p.producer.Sequence, 10))
+	case o.Key != "":
 		q.header.Set("Idempotency-Key", o.Key)
+	case !o.AtMostOnce:
+		q.header.Set("Idempotency-Key", uuid.NewString())
 	}
 	return q, nil
 }
 
-// setRows gives an append its body and acknowledgement mode.
-func (q *call) setRows(b body, ack Ack) {
+// setRows gives a request its body, and the acknowledgement mode of its first append.
+func (q *call) setRows(b body, first *pendingAppend) {
 	q.header, q.body, q.plain = http.Header{"Content-Type": {b.kind}}, b.bytes, b.plain
-	q.direct, q.loan, q.memory = true, b.loan, b.memory
+	q.query, q.direct, q.loan, q.memory = url.Values{}, true, b.loan, b.memory
 	if b.encoding != Identity {
 		q.header.Set("Content-Encoding", string(b.encoding))
 	}
-	if ack != AckDefault {
+	if ack := first.options.Ack; ack != AckDefault {
 		q.query.Set("ack", string(ack))
+	}
+	if first.later {
+		q.query.Set("confirm", "later")
 	}
 }
 

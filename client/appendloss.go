@@ -87,20 +87,19 @@ func (c *Client) takeLoss() error {
 		ErrDamage, l.stream, l.token())
 }
 
-// acknowledged records a successful append, and detects the loss of earlier ones. A new owner that
-// received none of a producer's rows accepts any sequence, so a refusal alone would miss that.
-func (a *Appender) acknowledged(ctx context.Context, got Appended) {
-	c := a.client
-	if a.last.reassignedBy(&got) {
-		c.reportLoss(a.last.ofStream)
+// watchForLoss records a producer's acknowledged append, and detects the loss of earlier ones. A new owner
+// that received none of a producer's rows accepts any sequence, so a refusal alone would miss that.
+func (c *Client) watchForLoss(ctx context.Context, by *producer, ack Ack, got *Appended) {
+	if by.Last.reassignedBy(got) {
+		c.reportLoss(by.Last.ofStream)
 	}
-	if a.options.Ack == AckShared {
-		a.last = previousAppend{newLastAppend(a.stream, &got), got.Last}
+	if ack == AckShared {
+		by.Last = previousAppend{newLastAppend(got.Stream, got), got.Last}
 		return
 	}
 	// Mirrored rows are watched too: they are lost if the catalog loses them and the writer fails.
-	ofStream, endedTerms := c.atRisk.add(a.stream, &got)
-	a.last = previousAppend{ofStream, got.Last}
+	ofStream, endedTerms := c.atRisk.add(got.Stream, got)
+	by.Last = previousAppend{ofStream, got.Last}
 	for _, ended := range endedTerms {
 		if err := c.checkForLoss(ctx, ended); err != nil {
 			c.log.Warn("cannot check whether acknowledged rows were lost", "err", err)

@@ -29,7 +29,8 @@ type BatcherConfig struct {
 // Batcher appends single rows of many goroutines. It combines them as Client.Append does, but also
 // limits its requests, and reports lost rows to Config.OnLoss. Rows of one goroutine keep their order.
 type Batcher struct {
-	combiner *combiner
+	queue   *queue
+	options AppendOptions
 
 	mu     sync.RWMutex
 	closed bool
@@ -44,14 +45,16 @@ func (c *Client) NewBatcher(cfg BatcherConfig) (*Batcher, error) {
 	if cfg.Append.IfLast != "" {
 		return nil, fmt.Errorf("%w: a Batcher does not support IfLast: use Client.Append or an Appender", ErrConfig)
 	}
-	cfg.Rows = cmp.Or(cfg.Rows, DefaultBatchRows)
-	cfg.Bytes = cmp.Or(cfg.Bytes, DefaultBatchBytes)
-	cfg.Posts = cmp.Or(cfg.Posts, DefaultBatchPosts)
+	q := newQueue(c, limits{
+		appends:  cmp.Or(cfg.Rows, DefaultBatchRows),
+		bytes:    cmp.Or(cfg.Bytes, DefaultBatchBytes),
+		requests: cmp.Or(cfg.Posts, DefaultBatchPosts),
+	})
+	q.watchesForLoss = true
+	// Calls that skip the lanes are outside Posts, so only a few may.
+	q.aloneUpTo, q.aloneFromBytes = int64(min(fewCalls, max(q.limits.requests/fewCalls, 1))), unlimited
 	cfg.Append.Sequence = 0
-	b := &Batcher{combiner: newCombiner(c, cfg)}
-	b.combiner.watchesForLoss = true
-	b.combiner.aloneUpTo = int64(min(fewCalls, max(cfg.Posts/fewCalls, 1))) // these calls are outside Posts
-	return b, nil
+	return &Batcher{queue: q, options: cfg.Append}, nil
 }
 
 // Append returns the row's position once it is acknowledged, as Client.Append does with its
@@ -61,10 +64,10 @@ func (b *Batcher) Append(ctx context.Context, stream string, row segment.Row) (s
 		return segment.Token{}, ErrClosed
 	}
 	defer b.calls.Done()
-	if err := b.combiner.client.takeLoss(); err != nil {
+	if err := b.queue.client.takeLoss(); err != nil {
 		return segment.Token{}, err
 	}
-	got, err := b.combiner.append(ctx, stream, []segment.Row{row}, b.combiner.limits.Append)
+	got, err := b.queue.append(ctx, stream, []segment.Row{row}, b.options, nil)
 	return segment.Token{Epoch: got.Epoch, Term: got.Term, Seq: got.First}, err
 }
 
@@ -84,5 +87,5 @@ func (b *Batcher) Close() {
 	b.closed = true
 	b.mu.Unlock()
 	b.calls.Wait()
-	b.combiner.running.Wait()
+	b.queue.drain()
 }

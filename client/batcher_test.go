@@ -47,12 +47,12 @@ func TestBatcher(t *testing.T) {
 
 // A request holds so many rows and bytes, and a row that is larger goes alone.
 func TestBatcherBounds(t *testing.T) {
-	l := &lane{}
+	l := &lane{limits: limits{appends: 3, bytes: 10}}
 	for _, size := range []int{1, 1, 1, 1, 9, 2, 50, 10, 0} {
-		l.queue = append(l.queue, &queuedCall{bytes: size})
+		l.add(&pendingAppend{bytes: size, options: &AppendOptions{}, caller: &caller{}})
 	}
 	for _, want := range []int{3, 2, 1, 1, 2} {
-		if got := l.take(&BatcherConfig{Rows: 3, Bytes: 10}); len(got) != want {
+		if got := l.take(); len(got) != want {
 			t.Errorf("%d rows, want %d", len(got), want)
 		}
 	}

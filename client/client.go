@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"net/http"
 	"net/url"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/strandline/strandline/internal/streams/producerpool"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -127,8 +127,9 @@ type Client struct {
 	forwarding forwarding
 	atRisk     appendsAtRisk
 	unreported atomic.Pointer[lastAppend] // a loss; see takeLoss
-	producers  producerPool
-	combiner   *combiner
+	shards     shardCount
+	producers  producerpool.Pool[previousAppend]
+	combiner   *queue // of Append and of Appenders
 	// routeRefused is when a proxy last refused a multi-stream request.
 	routeRefused atomic.Pointer[time.Time]
 
@@ -161,7 +162,8 @@ func New(cfg Config) (*Client, error) {
 	h.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	c.http = &h
 	c.body.encoding = c.cfg.Encoding
-	c.combiner = newCombiner(c, BatcherConfig{Rows: math.MaxInt, Bytes: math.MaxInt, Posts: math.MaxInt})
+	c.shards.current.Store(&epochShards{})
+	c.combiner = newQueue(c, limits{appends: unlimited, bytes: unlimited, requests: unlimited})
 	return c, nil
 }
 

@@ -96,7 +96,7 @@ func (d *fakeDeployment) wantRequests(most int) {
 // knowingClient has learnt the number of shards.
 func (d *fakeDeployment) knowingClient(cfg Config) *Client {
 	c := d.client(cfg)
-	c.producers.learnShards(1, d.shards)
+	c.shards.learn(1, d.shards)
 	return c
 }
 
@@ -147,7 +147,7 @@ func TestFewCallsDoNotWaitForEachOther(t *testing.T) {
 func TestSomeCallersKeepSeveralRequestsInFlight(t *testing.T) {
 	inVirtualTime(t, 1, func(t *testing.T, d *fakeDeployment) {
 		c := d.hosts.client(t, Config{Encoding: Identity})
-		c.producers.learnShards(1, 1)
+		c.shards.learn(1, 1)
 		wait := d.start(c, d.callsTo(200, 200))
 		if got := len(d.requests()); got <= fewCalls+1 {
 			t.Errorf("only %d requests are in flight", got)

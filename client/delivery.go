@@ -5,44 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
-
-	"github.com/strandline/strandline/segment"
 )
 
-// pendingAppend is one stream's rows in a multi-stream request.
-type pendingAppend struct {
-	to        *Appender
-	rows      []segment.Row
-	index     int // among the appends of its sender
-	result    Appended
-	refusal   *Problem // of this append alone, in the last attempt
-	uncertain bool     // an attempt may have stored the rows
-
-	pooled      bool // its producer is from the pool
-	later       bool // the attempt asks to be confirmed later
-	unconfirmed bool // the result is not acknowledged yet
-
-	// The fields below belong to a MultiAppender.
-	shard         segment.Shard // as expected
-	memory        int           // what keeping the append takes
-	plannedSize   bodySize      // set where it is known, because measuring reads every payload
-	firstOfStream bool
-	oneTime       bool   // see chooseProducers
-	producer      string // and sequence, of the last attempt
-	sequence      uint64
-}
-
-// delivery sends appends to different streams in multi-stream requests, for a MultiAppender or a
-// combiner. It retries them together, by the rules of a single append, and each shard's at their own pace.
-//
-// An append that it leaves with neither a result nor a refusal nor an error needs a single-stream
-// request, with the same producer and sequence.
+// delivery sends a request's appends to the multi-stream route. It retries them together, by the rules
+// of a single append, and each shard's at their own pace. They all have the same Ack and AtMostOnce.
 type delivery struct {
-	client   *Client
-	progress deliveryProgress
+	client  *Client
+	request *request
 	// splitAfter, if set, limits an attempt that spans shards. Each shard's appends are then sent
 	// again by themselves, so that a slow one holds up no other.
 	splitAfter time.Duration
@@ -50,69 +21,60 @@ type delivery struct {
 
 var errSplit = errors.New("a request to several shards is slow")
 
-// deliveryProgress follows a delivery. Calls for different appends can be concurrent.
-type deliveryProgress interface {
-	// attempting returns those of the appends that are still to be sent.
-	attempting(appends []*pendingAppend) []*pendingAppend
-	// retrying reports why the appends need another attempt.
-	retrying(appends []*pendingAppend, reason error)
-	// ended is the last call for the appends. err is set if they failed together.
-	ended(appends []*pendingAppend, err error)
-}
-
-// unobserved is the progress of a sender that waits for the whole delivery.
-type unobserved struct{}
-
-func (unobserved) attempting(appends []*pendingAppend) []*pendingAppend { return appends }
-func (unobserved) retrying([]*pendingAppend, error)                     {}
-func (unobserved) ended([]*pendingAppend, error)                        {}
-
-// run delivers appends that have the same Ack and AtMostOnce. It returns an error that some of them share.
-func (d delivery) run(ctx context.Context, appends []*pendingAppend) error {
-	return d.resume(ctx, d.newJourney(appends), appends, nil)
+// deliver returns once each of the appends is settled, has failed or is abandoned.
+func (r *request) deliver(appends []*pendingAppend) {
+	d := delivery{client: r.queue.client, request: r}
+	if r.key.server != "" {
+		d.splitAfter = splitTime
+	}
+	d.resume(r.ctx, d.newJourney(appends), appends, nil)
 }
 
 func (d delivery) newJourney(appends []*pendingAppend) *journey {
-	to := appends[0].to
 	return d.client.newJourney(&call{
 		op: opOf(appends), method: http.MethodPost, path: multiPath,
-		place: d.client.ownerPlace(to.stream), direct: true, repeat: !to.options.AtMostOnce,
+		place: d.client.ownerPlace(appends[0].stream), direct: true, repeat: !appends[0].options.AtMostOnce,
 	})
 }
 
 // resume continues a journey whose last attempt ended in failure, or starts it if that is nil.
-func (d delivery) resume(ctx context.Context, j *journey, appends []*pendingAppend, failure error) error {
+func (d delivery) resume(ctx context.Context, j *journey, appends []*pendingAppend, failure error) {
 	for {
 		if err := d.awaitRetry(ctx, j, appends, failure); err != nil {
-			return d.fail(ctx, appends, err)
+			d.fail(ctx, appends, err)
+			return
 		}
-		if appends = d.progress.attempting(appends); len(appends) == 0 {
-			return nil
+		if appends = d.request.attempting(appends); len(appends) == 0 {
+			return
 		}
 		if err := d.client.encodeAppends(j.q, appends); err != nil {
-			return d.fail(ctx, appends, err)
+			d.fail(ctx, appends, err)
+			return
 		}
 		var a *answer
 		a, failure = d.try(ctx, j)
 		if errors.Is(failure, errSplit) {
 			markUncertain(appends)
-			d.progress.retrying(appends, failure)
-			return d.resumeEach(ctx, j.at, d.byShard(appends))
+			d.request.retrying(appends, failure)
+			d.resumeEach(ctx, j.at, byShard(appends, d.client.shards.reportedOrOne()))
+			return
 		}
 		if failure != nil {
 			continue
 		}
 		if err := d.client.recordResults(a, appends); err != nil {
 			markUncertain(appends)
-			return d.fail(ctx, appends, err)
+			d.fail(ctx, appends, err)
+			return
 		}
 		d.client.reuseBody(j.q)
-		shards := d.endDecided(appends)
+		shards := d.settleDecided(appends)
 		if len(shards) != 1 {
-			return d.resumeEach(ctx, a.server, shards)
+			d.resumeEach(ctx, a.server, shards)
+			return
 		}
 		appends, failure, d.splitAfter = shards[0], shards[0][0].refusal, 0
-		j.q.place = d.client.ownerPlace(appends[0].to.stream)
+		j.q.place = d.client.ownerPlace(appends[0].stream)
 	}
 }
 
@@ -142,14 +104,14 @@ func (d delivery) awaitRetry(ctx context.Context, j *journey, appends []*pending
 	if err != nil {
 		return err
 	}
-	d.progress.retrying(appends, j.failed(failure))
+	d.request.retrying(appends, j.failed(failure))
 	return j.pause(ctx, pause, failure)
 }
 
 // resumeEach gives each shard's appends a journey of their own, from the server of their last attempt.
-func (d delivery) resumeEach(ctx context.Context, server string, shards [][]*pendingAppend) error {
+func (d delivery) resumeEach(ctx context.Context, server string, shards [][]*pendingAppend) {
 	d.splitAfter = 0
-	var running errgroup.Group
+	var running sync.WaitGroup
 	for _, appends := range shards {
 		j := d.newJourney(appends)
 		j.at = server
@@ -157,13 +119,13 @@ func (d delivery) resumeEach(ctx context.Context, server string, shards [][]*pen
 		if refusal := appends[0].refusal; refusal != nil {
 			failure = refusal
 		}
-		running.Go(func() error { return d.resume(ctx, j, appends, failure) })
+		running.Go(func() { d.resume(ctx, j, appends, failure) })
 	}
-	return running.Wait()
+	running.Wait()
 }
 
-// endDecided ends the appends that another attempt would not change, and returns the others by shard.
-func (d delivery) endDecided(appends []*pendingAppend) [][]*pendingAppend {
+// settleDecided settles the appends that another attempt would not change, and returns the others by shard.
+func (d delivery) settleDecided(appends []*pendingAppend) [][]*pendingAppend {
 	var again []*pendingAppend
 	decided := make([]*pendingAppend, 0, len(appends))
 	for _, p := range appends {
@@ -173,50 +135,32 @@ func (d delivery) endDecided(appends []*pendingAppend) [][]*pendingAppend {
 			decided = append(decided, p)
 		}
 	}
-	d.progress.ended(decided, nil)
-	return d.byShard(again)
-}
-
-func (d delivery) byShard(appends []*pendingAppend) (shards [][]*pendingAppend) {
-	position, count := map[segment.Shard]int{}, d.client.producers.shardCount()
-	for _, p := range appends {
-		shard := segment.ShardOf(p.to.stream, count)
-		if _, ok := position[shard]; !ok {
-			position[shard], shards = len(shards), append(shards, nil)
-		}
-		shards[position[shard]] = append(shards[position[shard]], p)
-	}
-	return shards
+	d.request.settle(decided)
+	return byShard(again, d.client.shards.reportedOrOne())
 }
 
 func (p *pendingAppend) mayRetry() bool {
-	if p.refusal == nil || p.uncertain && p.to.options.AtMostOnce {
+	if p.refusal == nil || p.uncertain && p.options.AtMostOnce {
 		return false
 	}
 	return p.refusal.Is(ErrUnavailable) || p.refusal.Is(ErrNotOwner)
 }
 
-// fail ends appends whose request has failed as a whole.
-func (d delivery) fail(ctx context.Context, appends []*pendingAppend, err error) error {
+// fail handles the failure of a whole request.
+func (d delivery) fail(ctx context.Context, appends []*pendingAppend, err error) {
 	for _, p := range appends {
 		p.refusal = nil
 	}
 	refusal, refused := errors.AsType[*Problem](err)
 	if refused && ctx.Err() == nil && refusal.maySpareSingleAppends() {
 		d.client.noteRefusedRoute(refusal)
-		d.progress.ended(appends, nil)
-		return nil
+		d.request.settle(appends)
+		return
 	}
 	if refused && refusal.mayFollowWrite() {
 		markUncertain(appends)
 	}
-	uncertain := false
-	for _, p := range appends {
-		uncertain = uncertain || p.uncertain
-	}
-	op := opOf(appends)
-	d.progress.ended(appends, err)
-	return callError(op, uncertain, err)
+	d.request.fail(appends, err)
 }
 
 // maySpareSingleAppends reports whether a multi-stream request may have been refused for one of its
@@ -241,7 +185,7 @@ func markUncertain(appends []*pendingAppend) {
 
 func opOf(appends []*pendingAppend) string {
 	if len(appends) == 1 {
-		return appendOp(appends[0].to.stream)
+		return appendOp(appends[0].stream)
 	}
 	return fmt.Sprintf("append to %d streams", len(appends))
 }

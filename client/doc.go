@@ -28,8 +28,8 @@
 //
 // Files: client.go (Config), problem.go and errors.go (what goes wrong), call.go (one request, many
 // attempts), handshake.go (a TLS handshake that a server ended), journey.go (where to go next, and when), owners.go (who serves what), frozen.go (probes), backoff.go,
-// append.go, appender.go, body.go (rows as a body), combiner.go and batcher.go (appends of many goroutines in few requests),
-// multiappender.go (many streams in one call), delivery.go (the multi-stream requests of both),
+// append.go, appender.go, batcher.go and multiappender.go (the ways to append), queue.go (the path of every
+// append, explained at its top), body.go (rows as a body),
 // rows.go, reading.go and lines.go (reads that go on), consumers.go, streams.go, admin.go.
 //
 // What it does not do: read the bucket (package coldload does), or split an append that is too

@@ -79,6 +79,7 @@ func (d *fakeDeployment) serve(w http.ResponseWriter, r *http.Request) {
 	resp, status := multiResponse{Shards: d.shards}, http.StatusOK
 	for _, a := range appends {
 		res := d.store(r, a)
+		res.Pending = r.URL.Query().Get("confirm") == "later"
 		if resp.Results = append(resp.Results, res); res.Error != nil {
 			status = http.StatusMultiStatus
 			continue
@@ -95,7 +96,7 @@ func (d *fakeDeployment) serve(w http.ResponseWriter, r *http.Request) {
 		status = first.Error.Status
 		body, err = json.Marshal(first.Error)
 	} else if r.URL.Path != multiPath {
-		body, err = json.Marshal(first.Appended)
+		body, err = json.Marshal(appendResponse{first.Appended, first.Pending})
 	}
 	if err != nil {
 		d.t.Error(err)

@@ -36,7 +36,7 @@ func (c *Client) routing() routing {
 	if refused != nil && time.Since(*refused) < singleStreamsFor {
 		return routing{singleStreams: true}
 	}
-	return routing{shards: c.producers.reported.Load()}
+	return routing{shards: c.shards.reported()}
 }
 
 // noteRefusedRoute recognises a proxy that passes only the routes that name a stream.
@@ -55,6 +55,8 @@ type laneKey struct {
 	shard  segment.Shard
 	stream string // only with singleStreams
 	token  string
+	// planned marks a lane of appendAll, which never waits for more appends and is not rerouted.
+	planned bool
 
 	ack                                 Ack
 	exactTimes, atMostOnce, conditional bool
@@ -73,38 +75,39 @@ func (k *laneKey) shardLevel() shardLevel { return shardLevel{k.shard, k.shards,
 func (k *laneKey) maySpanShards() bool { return k.shards > 1 && !k.atMostOnce && !k.conditional }
 
 // laneOf returns a call's lane, which it creates if necessary.
-func (b *combiner) laneOf(r routing, call *queuedCall) *lane {
-	o := &call.options
+func (q *queue) laneOf(r routing, p *pendingAppend) *lane {
+	o := p.options
 	key := laneKey{
-		routing: r, shard: segment.ShardOf(call.stream, r.shards), token: call.token,
+		routing: r, shard: segment.ShardOf(p.stream, r.shards), token: p.caller.token,
 		ack: o.Ack, exactTimes: o.ExactTimes, atMostOnce: o.AtMostOnce, conditional: o.IfLast != "",
 	}
 	if r.singleStreams {
-		key.stream = call.stream
+		key.stream = p.stream
 	}
-	if server := b.quick[key.shardLevel()]; server != "" && key.maySpanShards() {
+	if server := q.quick[key.shardLevel()]; server != "" && key.maySpanShards() {
 		key.server, key.shard = server, 0
 	}
-	if b.recent != nil && b.recent.key == key {
-		return b.recent
+	if q.recent != nil && q.recent.key == key {
+		return q.recent
 	}
-	if b.recent = b.lanes[key]; b.recent == nil {
-		b.recent = &lane{key: key}
-		b.lanes[key] = b.recent
+	if q.recent = q.lanes[key]; q.recent == nil {
+		q.recent = &lane{key: key, limits: q.limits}
+		q.lanes[key] = q.recent
 	}
-	return b.recent
+	return q.recent
 }
 
-// lane has the calls that wait for the end of its newest request. It exists while it has calls or
-// requests, and is guarded by combiner.mu.
+// lane has the appends that wait for a request. It exists while it has appends or requests, and is
+// guarded by queue.mu.
 type lane struct {
-	key   laneKey
-	queue []*queuedCall
-	bytes int // of the queue's rows
+	key     laneKey
+	limits  limits
+	waiting []*pendingAppend
+	bytes   int // of their rows
 
 	inFlight  int
 	started   uint64      // requests so far
-	gathering bool        // the queue waits for the newest request
+	gathering bool        // the appends wait for the end of the newest request
 	timer     *time.Timer // runs while it does
 }
 
@@ -122,144 +125,175 @@ func (l *lane) beginTurn() turn {
 	return turn{l, l.started, time.Now()}
 }
 
-// knowsShards reports whether the queue's calls are known to belong together.
-func (l *lane) knowsShards() bool { return l.key.routing != routing{} }
+func (l *lane) add(appends ...*pendingAppend) {
+	l.waiting = append(l.waiting, appends...)
+	for _, p := range appends {
+		l.bytes += p.bytes
+	}
+}
+
+// knowsShards reports whether the waiting appends are known to belong together.
+func (l *lane) knowsShards() bool { return l.key.planned || l.key.routing != routing{} }
 
 // enter queues a call, unless its lane is idle. It then returns a turn, in which the caller must send it.
-func (b *combiner) enter(call *queuedCall) (_ turn, watched bool) {
-	now := b.client.routing()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	l := b.laneOf(now, call)
+func (q *queue) enter(p *pendingAppend) (_ turn, watched bool) {
+	now := q.client.routing()
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	l := q.laneOf(now, p)
 	if l.inFlight == 0 {
 		return l.beginTurn(), false
 	}
-	watched = b.watch(call)
-	b.enqueue(l, call)
-	b.dispatch(l)
+	watched = q.watch(p.caller)
+	q.enqueue(l, p)
+	q.dispatch(l)
 	return turn{}, watched
 }
 
-func (b *combiner) enqueue(l *lane, call *queuedCall) {
-	if len(l.queue) == 0 {
-		b.startTimer(l)
+func (q *queue) enqueue(l *lane, p *pendingAppend) {
+	if len(l.waiting) == 0 {
+		q.startTimer(l)
 	}
-	l.queue, l.bytes = append(l.queue, call), l.bytes+call.bytes
+	l.add(p)
 }
 
-func (b *combiner) startTimer(l *lane) {
+func (q *queue) startTimer(l *lane) {
 	if l.timer != nil {
 		l.timer.Reset(gatherTime)
 		return
 	}
 	l.timer = time.AfterFunc(gatherTime, func() {
-		b.mu.Lock()
-		defer b.mu.Unlock()
+		q.mu.Lock()
+		defer q.mu.Unlock()
 		l.gathering = false
-		b.dispatch(l)
+		q.dispatch(l)
 	})
 }
 
-func (b *combiner) endTurn(t turn) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (q *queue) endTurn(t turn) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	if key := &t.lane.key; key.server == "" && key.maySpanShards() && time.Since(t.began) < quickTime {
-		b.quick[key.shardLevel()] = b.client.ownerOf(shardPlace(key.shard, key.shards))
+		q.quick[key.shardLevel()] = q.client.ownerOf(shardPlace(key.shard, key.shards))
 	}
 	t.lane.inFlight--
 	if t.number == t.lane.started {
 		t.lane.gathering = false
 	}
-	b.dispatch(t.lane)
+	q.dispatch(t.lane)
 }
 
 // dispatch starts the requests that are due, and removes a lane that has become idle.
-func (b *combiner) dispatch(l *lane) {
-	if b.isDue(l) {
-		b.reroute(l)
+func (q *queue) dispatch(l *lane) {
+	if l.key.planned {
+		q.startDue(l)
+		return
 	}
-	waited := len(l.queue)
-	for b.isDue(l) {
-		if calls := l.take(&b.limits); len(calls) > 0 {
-			b.startRequest(l.beginTurn(), calls)
-		}
+	if q.isDue(l) {
+		q.reroute(l)
 	}
+	waited := len(l.waiting)
+	q.startDue(l)
 	switch {
-	case len(l.queue) == 0 && l.timer != nil:
+	case len(l.waiting) == 0 && l.timer != nil:
 		l.timer.Stop()
-	case len(l.queue) < waited && len(l.queue) > 0:
-		b.startTimer(l)
+	case len(l.waiting) < waited && len(l.waiting) > 0:
+		q.startTimer(l)
 	}
-	if l.inFlight == 0 && b.lanes[l.key] == l {
-		delete(b.lanes, l.key)
-		b.recent = nil
+	if l.inFlight == 0 && q.lanes[l.key] == l {
+		delete(q.lanes, l.key)
+		q.recent = nil
 	}
 }
 
-func (b *combiner) isDue(l *lane) bool {
-	if len(l.queue) == 0 || l.inFlight >= b.limits.Posts {
+func (q *queue) startDue(l *lane) {
+	for q.isDue(l) {
+		if appends := l.take(); len(appends) > 0 {
+			q.startRequest(l.beginTurn(), appends)
+		}
+	}
+}
+
+// isDue reports whether a lane should start a request now.
+func (q *queue) isDue(l *lane) bool {
+	if len(l.waiting) == 0 || l.inFlight >= l.limits.requests {
 		return false
 	}
-	full := l.bytes >= min(gatherBytes, b.limits.Bytes) || len(l.queue) >= min(multiStreams, b.limits.Rows)
-	return !l.gathering || l.knowsShards() && (full || int64(len(l.queue)) >= b.enoughCalls())
+	if l.key.planned || !l.gathering {
+		return true
+	}
+	full := l.bytes >= min(gatherBytes, l.limits.bytes) || len(l.waiting) >= min(multiStreams, l.limits.appends)
+	return l.knowsShards() && (full || int64(len(l.waiting)) >= q.enoughCalls())
 }
 
 // enoughCalls returns how many queued calls need not wait for more. Few callers are limited by
 // latency, and so keep several requests in flight. Many are limited by the cost of a request.
-func (b *combiner) enoughCalls() int64 {
-	calls, scale := b.calls.Load(), 2*b.aloneUpTo
+func (q *queue) enoughCalls() int64 {
+	calls, scale := q.calls.Load(), 2*q.aloneUpTo
 	return calls * calls / (scale * scale)
 }
 
-// reroute moves a queue to other lanes if the client has learnt more since its calls entered.
-func (b *combiner) reroute(l *lane) {
-	now := b.client.routing()
+// reroute moves the waiting calls to other lanes if the client has learnt more since they entered.
+func (q *queue) reroute(l *lane) {
+	now := q.client.routing()
 	if now == l.key.routing {
 		return
 	}
 	moved := map[*lane]bool{}
-	for _, call := range l.queue {
-		next := b.laneOf(now, call)
-		b.enqueue(next, call)
+	for _, p := range l.waiting {
+		next := q.laneOf(now, p)
+		q.enqueue(next, p)
 		moved[next] = true
 	}
-	l.queue, l.bytes = nil, 0
+	l.waiting, l.bytes = nil, 0
 	for next := range moved {
-		b.dispatch(next)
+		q.dispatch(next)
 	}
 }
 
-// take removes the calls of one request from the queue, and omits those whose callers have left.
-func (l *lane) take(limits *BatcherConfig) (calls []*queuedCall) {
-	candidates := l.queue
+// take removes the appends of one request. It omits those whose caller has an error, because that
+// has left, or another append of its appendAll has failed.
+func (l *lane) take() []*pendingAppend {
+	candidates := l.waiting
 	if !l.knowsShards() {
 		candidates = l.chooseStream()
 	}
-	candidates = candidates[:min(len(candidates), multiStreams, limits.Rows)]
-	var size bodySize
-	n, bytes := 0, 0
-	for ; n < len(candidates); n++ {
-		call := candidates[n]
-		if size = size.plus(call.size); n > 0 && (size.bytes() > proxyBodyBytes || bytes+call.bytes > limits.Bytes) {
-			break
-		}
-		bytes += call.bytes
+	n := l.limits.fitting(candidates)
+	taken := slices.Clone(l.waiting[:n])
+	l.waiting = slices.Delete(l.waiting, 0, n)
+	for _, p := range taken {
+		l.bytes -= p.bytes
 	}
-	calls = slices.Clone(l.queue[:n])
-	l.queue, l.bytes = slices.Delete(l.queue, 0, n), l.bytes-bytes
-	return slices.DeleteFunc(calls, func(call *queuedCall) bool { return call.left })
+	return slices.DeleteFunc(taken, func(p *pendingAppend) bool { return p.caller.err != nil })
 }
 
-// chooseStream moves one stream's calls to the front of the queue and returns them. The response
+// fitting returns how many of the first appends fit one request, and at least one.
+func (l limits) fitting(appends []*pendingAppend) int {
+	appends = appends[:min(len(appends), multiStreams, l.appends)]
+	if len(appends) == 1 {
+		return 1 // without reading its payloads
+	}
+	var size bodySize
+	bytes := 0
+	for i, p := range appends {
+		size, bytes = size.plus(p.size()), bytes+p.bytes
+		if size.bytes() > proxyBodyBytes || bytes > l.bytes {
+			return max(i, 1)
+		}
+	}
+	return len(appends)
+}
+
+// chooseStream moves one stream's calls to the front of the lane and returns them. The response
 // to their request reports the number of shards. The choice is random, so that a slow shard's
 // backlog does not delay that response.
-func (l *lane) chooseStream() []*queuedCall {
-	stream, n := l.queue[rand.N(len(l.queue))].stream, 0
-	for i, call := range l.queue {
-		if call.stream == stream {
-			l.queue[i], l.queue[n] = l.queue[n], call
+func (l *lane) chooseStream() []*pendingAppend {
+	stream, n := l.waiting[rand.N(len(l.waiting))].stream, 0
+	for i, p := range l.waiting {
+		if p.stream == stream {
+			l.waiting[i], l.waiting[n] = l.waiting[n], p
 			n++
 		}
 	}
-	return l.queue[:n]
+	return l.waiting[:n]
 }

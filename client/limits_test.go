@@ -19,9 +19,9 @@ func TestBatchesFitServerLimits(t *testing.T) {
 	for _, size := range []int{0, 1, 4, 5, 7, 100, 100_000} {
 		escaped := bytes.Repeat([]byte{1}, size)
 		row := segment.Row{Time: 1, Txn: escaped, Payload: escaped}
-		call := b.combiner.newCall(t.Context(), "s", []segment.Row{row}, AppendOptions{})
-		l := &lane{queue: slices.Repeat([]*queuedCall{call}, 300_000)}
-		n := len(l.take(&b.combiner.limits))
+		call := b.queue.newCall(t.Context(), "s", []segment.Row{row}, &AppendOptions{})
+		l := &lane{limits: b.queue.limits, waiting: slices.Repeat([]*pendingAppend{&call.append}, 300_000)}
+		n := len(l.take())
 		body, frame := n*len(appendLine(nil, &row, false)), 1024+n*(30+2*size)
 		if n == 0 || n > 1<<18 || body > 32<<20 || frame > segment.MaxFrameBytes {
 			t.Errorf("fields of %d bytes: %d rows, body of %d bytes, frame of %d", size, n, body, frame)

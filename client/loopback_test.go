@@ -26,7 +26,8 @@ func TestLoopbackCompression(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.remember(appendsOf("s"), cmp.Or(x.owner, c.urls[0]))
-		q, err := c.appendCall("s", rowsOf(strings.Repeat("x", cmp.Or(x.size, DefaultCompressFrom))), AppendOptions{})
+		rows := rowsOf(strings.Repeat("x", cmp.Or(x.size, DefaultCompressFrom)))
+		q, err := c.appendCall(&pendingAppend{stream: "s", rows: rows, options: &AppendOptions{}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,7 +13,7 @@ func TestMultiRequestsFitProxiesAndSpanFewShards(t *testing.T) {
 	t.Parallel()
 	for _, payload := range []string{strings.Repeat("x", 500), strings.Repeat("\n\xff", 250)} {
 		m := (&hosts{}).client(t, Config{Encoding: Identity}).NewMultiAppender(AppendOptions{})
-		m.client.producers.learnShards(1, 4)
+		m.client.shards.learn(1, 4)
 		rows := map[string][]segment.Row{}
 		for i := range 2000 {
 			rows[fmt.Sprint("s", i)] = rowsOf(payload, payload, payload)
@@ -23,8 +23,9 @@ func TestMultiRequestsFitProxiesAndSpanFewShards(t *testing.T) {
 			t.Fatal(err)
 		}
 		requests, fsyncs := 0, 0
-		for todo = m.byOwner(todo)[""]; len(todo) > 0; requests++ {
-			r := nextRequest(todo)
+		l := m.queue.planByOwner(todo)[0]
+		for todo = l.waiting; len(todo) > 0; requests++ {
+			r := todo[:l.limits.fitting(todo)]
 			todo = todo[len(r):]
 			q := &call{}
 			if err := m.client.encodeAppends(q, r); err != nil {
@@ -33,7 +34,7 @@ func TestMultiRequestsFitProxiesAndSpanFewShards(t *testing.T) {
 			if len(q.body) > proxyBodyBytes {
 				t.Errorf("a body has %d bytes", len(q.body))
 			}
-			fsyncs += len(slices.CompactFunc(r, func(p, q *pendingAppend) bool { return p.shard == q.shard }))
+			fsyncs += len(slices.CompactFunc(r, func(p, q *pendingAppend) bool { return segment.ShardOf(p.stream, 4) == segment.ShardOf(q.stream, 4) }))
 		}
 		if requests < 3 || requests > 5 || fsyncs > requests+3 {
 			t.Errorf("%d requests cost %d fsyncs", requests, fsyncs)

@@ -34,7 +34,7 @@ func TestMultiAppenderLimitsEachShardsAppendsInFlight(t *testing.T) {
 					panic(http.ErrAbortHandler)
 				}))
 				m := n.client(t, Config{Encoding: Identity}).NewMultiAppender(AppendOptions{})
-				m.client.producers.learnShards(1, shards)
+				m.client.shards.learn(1, shards)
 				// In order of name, the streams take turns on the busy shards.
 				rows := map[string][]segment.Row{}
 				for i := 100_000; len(rows) < (multiPosts+1)*multiStreams; i++ {

@@ -23,7 +23,7 @@ const (
 // chooseProducers marks the appends that get a one-time producer. more means that the caller may append
 // again before these are acknowledged.
 func (m *MultiAppender) chooseProducers(ctx context.Context, todo []*pendingAppend, more bool) error {
-	if slices.ContainsFunc(todo, func(p *pendingAppend) bool { return p.to.hasOneTimeProducer() }) {
+	if slices.ContainsFunc(todo, func(p *pendingAppend) bool { return isOneTime(p.ofStream) }) {
 		if err := m.confirmDownTo(ctx, 0); err != nil {
 			return err
 		}
@@ -32,47 +32,36 @@ func (m *MultiAppender) chooseProducers(ctx context.Context, todo []*pendingAppe
 		m.own, m.ownSince = 0, time.Now()
 	}
 	for _, p := range todo {
-		if p.to.hasOneTimeProducer() {
-			p.to.producer = ""
+		if isOneTime(p.ofStream) {
+			p.ofStream.Retire()
 		}
-		if p.to.producer != "" {
+		if p.ofStream.Name != "" {
 			continue
 		}
 		mayRecur := more || !p.firstOfStream
-		if p.oneTime = !mayRecur || m.own >= ownProducers; !p.oneTime {
+		if mayRecur && m.own < ownProducers {
 			m.own++
+			continue
 		}
+		p.source = fromRequest
 	}
 	return nil
 }
 
-func (a *Appender) hasOneTimeProducer() bool { return namespace.OneTimeRequest(a.producer) != "" }
+func isOneTime(p *producer) bool { return namespace.OneTimeRequest(p.Name) != "" }
 
-// newName is short, because it is stored with every append.
-func (m *MultiAppender) newName() string {
-	m.producers++
-	return m.producerPrefix + strconv.FormatUint(m.producers, 36)
+// awaitsOneTimeProducer reports whether the append is still to be named by its first request.
+func (p *pendingAppend) awaitsOneTimeProducer() bool {
+	return p.source == fromRequest && p.producer.Name == ""
 }
 
 // takeSequence gives an append its stream's next sequence, under a new producer if the stream has none.
+// The names of one MultiAppender differ only in a counter, so that they compress well.
 func (m *MultiAppender) takeSequence(p *pendingAppend) {
-	if p.to.producer == "" {
-		p.to.producer, p.to.sequence = m.newName(), 0
+	if p.ofStream.Name == "" {
+		m.producers++
+		p.ofStream.Name, p.ofStream.Sequence = m.producerPrefix+strconv.FormatUint(m.producers, 36), 0
 	}
-	p.to.advance()
-	p.producer, p.sequence = p.to.producer, p.to.sequence
-}
-
-// unnamed reports whether the append still needs the one-time producer of its first request.
-func (p *pendingAppend) unnamed() bool { return p.oneTime && p.producer == "" }
-
-// nameRequest gives the unnamed appends of a request their one-time producers, which they keep in any later one.
-func (m *MultiAppender) nameRequest(appends []*pendingAppend) {
-	request := m.newName()
-	for i, p := range appends {
-		if p.unnamed() {
-			p.to.producer, p.to.sequence = namespace.OneTimeProducer(request, i), 0
-			m.takeSequence(p)
-		}
-	}
+	p.ofStream.Advance()
+	p.producer = *p.ofStream
 }

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"net/url"
 	"slices"
 	"strconv"
 
@@ -19,41 +18,37 @@ func (c *Client) encodeAppends(q *call, appends []*pendingAppend) error {
 	var size bodySize
 	allPooled := true
 	for _, p := range appends {
-		size, allPooled = size.plus(p.size()), allPooled && p.pooled
+		size, allPooled = size.plus(p.size()), allPooled && p.source == fromPool
 	}
 	b, err := c.body.encoded(c.compressFrom(), c.plain.Load(), func(dst []byte) (kind string, _ []byte) {
 		dst = slices.Grow(dst, size.bytes())
 		for _, p := range appends {
 			dst = p.appendHeader(dst)
-			kind, dst = encodeRowsAs(dst, p.rows, !size.needsEnvelopes, p.to.options.ExactTimes)
+			kind, dst = encodeRowsAs(dst, p.rows, !size.needsEnvelopes, p.options.ExactTimes)
 		}
 		return kind, dst
 	})
 	if err != nil {
 		return err
 	}
-	q.query = url.Values{}
-	q.setRows(b, appends[0].to.options.Ack)
+	q.setRows(b, appends[0])
 	q.header.Set("Accept", acceptResults)
 	if allPooled {
 		q.header.Set(uniqueHeader, "true")
-	}
-	if appends[0].later {
-		q.query.Set("confirm", "later")
 	}
 	return nil
 }
 
 // appendHeader writes the line before the rows.
 func (p *pendingAppend) appendHeader(dst []byte) []byte {
-	dst = appendString(append(dst, `{"stream":`...), []byte(p.to.stream))
+	dst = appendString(append(dst, `{"stream":`...), []byte(p.stream))
 	dst = strconv.AppendInt(append(dst, `,"rows":`...), int64(len(p.rows)), 10)
-	if p.to.producer != "" {
-		dst = appendString(append(dst, `,"producer":`...), []byte(p.to.producer))
-		dst = strconv.AppendUint(append(dst, `,"sequence":`...), p.to.sequence, 10)
+	if p.producer.Name != "" {
+		dst = appendString(append(dst, `,"producer":`...), []byte(p.producer.Name))
+		dst = strconv.AppendUint(append(dst, `,"sequence":`...), p.producer.Sequence, 10)
 	}
-	if p.to.options.IfLast != "" {
-		dst = appendString(append(dst, `,"if_last":`...), []byte(p.to.options.IfLast))
+	if p.options.IfLast != "" {
+		dst = appendString(append(dst, `,"if_last":`...), []byte(p.options.IfLast))
 	}
 	return append(dst, "}\n"...)
 }
@@ -68,10 +63,10 @@ func (c *Client) recordResults(a *answer, appends []*pendingAppend) error {
 	served := shardSet{}
 	for _, p := range appends {
 		if p.refusal == nil {
-			epoch, served[segment.ShardOf(p.to.stream, shards)] = max(epoch, p.result.Epoch), struct{}{}
+			epoch, served[segment.ShardOf(p.stream, shards)] = max(epoch, p.result.Epoch), struct{}{}
 		}
 	}
-	c.producers.learnShards(epoch, shards)
+	c.shards.learn(epoch, shards)
 	for shard := range served {
 		c.remember(shardPlace(shard, shards), a.server)
 		c.tookRows(a.taker(), shard)

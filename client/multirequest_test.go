@@ -20,8 +20,8 @@ func TestCompactResponseMustMatchTheAppends(t *testing.T) {
 	}
 	read := func(body string) ([]*pendingAppend, error) {
 		appends := []*pendingAppend{
-			{to: &Appender{stream: "a"}, rows: rowsOf("x")},
-			{to: &Appender{stream: "b", options: AppendOptions{ReportRepeat: true}}, rows: rowsOf("y", "z")},
+			{stream: "a", options: &AppendOptions{}, rows: rowsOf("x")},
+			{stream: "b", options: &AppendOptions{ReportRepeat: true}, rows: rowsOf("y", "z")},
 		}
 		a := answer{header: http.Header{"Content-Type": {segment.PositionsType}}, body: []byte(body)}
 		_, err := a.readResults(appends)
@@ -46,8 +46,12 @@ func TestOnlyPooledProducersPromiseUniqueSequences(t *testing.T) {
 	t.Parallel()
 	c := (&hosts{}).client(t, Config{Encoding: Identity})
 	for producer, want := range map[string]string{"": "true", "the caller's": ""} {
-		r, q := combinedRequest{combiner: c.combiner}, &call{}
-		appends := r.groupByStream([]*queuedCall{{stream: "a"}, {stream: "b", options: AppendOptions{Producer: producer}}})
+		r, q := request{queue: c.combiner}, &call{}
+		appends := []*pendingAppend{
+			&c.combiner.newCall(t.Context(), "a", nil, &AppendOptions{}).append,
+			&c.combiner.newCall(t.Context(), "b", nil, &AppendOptions{Producer: producer}).append,
+		}
+		r.assignProducers(appends)
 		if err := c.encodeAppends(q, appends); err != nil || q.header.Get(uniqueHeader) != want {
 			t.Errorf("producer %q: got %q, %v", producer, q.header.Get(uniqueHeader), err)
 		}

@@ -36,7 +36,7 @@ func (a *answer) readResults(appends []*pendingAppend) (shards uint32, _ error) 
 		return 0, a.lacksResults()
 	}
 	for i, p := range appends {
-		if res := &resp.Results[i]; res.Error == nil && (res.Stream != p.to.stream || !res.places(len(p.rows))) {
+		if res := &resp.Results[i]; res.Error == nil && (res.Stream != p.stream || !res.places(len(p.rows))) {
 			return 0, a.lacksPosition(p)
 		}
 	}
@@ -69,15 +69,10 @@ func (a *answer) readPositions(appends []*pendingAppend) (shards uint32, _ error
 	}
 	for i, p := range appends {
 		at := &positions[i]
-		got := Appended{Stream: p.to.stream, Epoch: at.Chain.Epoch, Shard: at.Chain.Shard, Term: at.Term, Repeated: at.Repeated}
+		got := Appended{Epoch: at.Chain.Epoch, Shard: at.Chain.Shard, Term: at.Term, Repeated: at.Repeated}
 		p.succeed(got.part(at.First, at.Rows), at.Pending)
 	}
 	return shards, nil
-}
-
-func (p *pendingAppend) succeed(got Appended, unconfirmed bool) {
-	got.Repeated = got.Repeated && p.to.options.ReportRepeat && !p.uncertain
-	p.result, p.unconfirmed, p.refusal = got, unconfirmed, nil
 }
 
 func (a *answer) lacksResults() error {
@@ -85,5 +80,5 @@ func (a *answer) lacksResults() error {
 }
 
 func (a *answer) lacksPosition(p *pendingAppend) error {
-	return fmt.Errorf("%w: %s returned no position for stream %q", ErrAnswer, a.server, p.to.stream)
+	return fmt.Errorf("%w: %s returned no position for stream %q", ErrAnswer, a.server, p.stream)
 }

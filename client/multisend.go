@@ -42,17 +42,21 @@ const (
 // An error ends all outstanding appends. Those that were never returned were not stored, unless the
 // error matches ErrUnknown.
 func (m *MultiAppender) Send(ctx context.Context, rows map[string][]segment.Row) ([]Appended, error) {
+	return m.finishCall(ctx, m.sendUnconfirmed(ctx, rows))
+}
+
+func (m *MultiAppender) sendUnconfirmed(ctx context.Context, rows map[string][]segment.Row) error {
 	todo, err := m.pending(rows)
-	if err == nil {
-		err = m.chooseProducers(ctx, todo, true)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = m.sendAll(ctx, todo, true)
+	if err := m.chooseProducers(ctx, todo, true); err != nil {
+		return err
 	}
-	if err == nil {
-		err = m.confirmDownTo(ctx, max(maxUnconfirmed-memoryOf(todo), 0))
+	if err := m.sendAll(ctx, todo, true); err != nil {
+		return err
 	}
-	return m.finishCall(ctx, err)
+	return m.confirmDownTo(ctx, max(maxUnconfirmed-memoryOf(todo), 0))
 }
 
 // Wait returns the outstanding appends of Send once all are acknowledged. Errors are as for Send.
@@ -92,7 +96,7 @@ func (m *MultiAppender) addToGroup(batch []*pendingAppend) {
 
 func memoryOf(appends []*pendingAppend) (n int) {
 	for _, p := range appends {
-		n += p.memory
+		n += appendMemory + rowMemory*len(p.rows) + p.bytes
 	}
 	return n
 }
@@ -150,21 +154,21 @@ func (m *MultiAppender) resend(ctx context.Context) error {
 		return err
 	}
 	var rounds [][]*pendingAppend // round n has each stream's nth missing append
-	missing := map[*Appender]int{}
+	missing := map[*producer]int{}
 	for _, g := range m.groups {
 		for _, p := range g.appends {
 			if p.acknowledged() {
 				continue
 			}
-			n := missing[p.to]
+			n := missing[p.ofStream]
 			if n == 0 {
-				p.to.producer, p.to.sequence = p.producer, p.sequence-1
+				p.ofStream.Name, p.ofStream.Sequence = p.producer.Name, p.producer.Sequence-1
 			}
 			if n == len(rounds) {
 				rounds = append(rounds, nil)
 			}
 			rounds[n] = append(rounds[n], p)
-			missing[p.to]++
+			missing[p.ofStream]++
 		}
 	}
 	for _, todo := range rounds {
@@ -192,11 +196,11 @@ func (m *MultiAppender) finishCall(ctx context.Context, failure error) ([]Append
 	acked := make([]Appended, len(done))
 	for i, p := range done {
 		acked[i] = p.result
-		if p.to.producer == p.producer && p.to.hasOneTimeProducer() {
-			p.to.producer = ""
+		if p.ofStream.Name == p.producer.Name && isOneTime(p.ofStream) {
+			p.ofStream.Retire()
 		}
 	}
-	watchForLoss(ctx, done)
+	m.watchForLoss(ctx, done)
 	return acked, failure
 }
 
@@ -205,16 +209,16 @@ func (m *MultiAppender) abandon(ctx context.Context, failure error) (done []*pen
 	confirming, cancel := context.WithTimeout(ctx, lastConfirmTime)
 	defer cancel()
 	_ = m.confirmAll(confirming) // what it leaves unconfirmed is reported as unknown
-	failed, unknown := map[*Appender]bool{}, false
+	failed, unknown := map[*producer]bool{}, false
 	for _, g := range m.groups {
 		for _, p := range g.appends {
-			if p.acknowledged() && !failed[p.to] {
+			if p.acknowledged() && !failed[p.ofStream] {
 				done = append(done, p)
 				continue
 			}
-			failed[p.to] = true
-			p.to.producer = "" // its sequence may or may not be taken
-			unknown = unknown || p.uncertain || p.result.Last != 0
+			failed[p.ofStream] = true
+			p.ofStream.Retire()
+			unknown = unknown || p.uncertain || p.hasResult()
 		}
 	}
 	m.groups = nil

@@ -20,7 +20,7 @@ func appendsOf(stream string) place { return place("append/" + stream) }
 
 // ownerPlace is appendsOf for all streams of a shard, once the number of shards is known.
 func (c *Client) ownerPlace(stream string) place {
-	shards := c.producers.reported.Load()
+	shards := c.shards.reported()
 	if shards == 0 {
 		return appendsOf(stream)
 	}

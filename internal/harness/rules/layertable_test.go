@@ -26,7 +26,7 @@ var layers = map[string]layer{
 			internal/server/telemetry internal/server/tlsfiles internal/recovery/undelete internal/export`,
 		imports: "client service state storage base " + storageCore,
 	},
-	"client": {"client", "segment base"},
+	"client": {"client internal/streams/producerpool", "segment base"},
 	"service": { // the rules of serving and of running a deployment
 		folders: `internal/broker internal/node internal/export/exportsource internal/objcache internal/auditor/dryrun internal/recovery
 			internal/server/access internal/server/health internal/server/lag internal/server/memlimit

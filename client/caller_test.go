@@ -17,7 +17,7 @@ func TestASharedContextEndsOnlyItsOwnCalls(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			d := newFakeDeployment(t, 1)
 			c := d.client(Config{})
-			c.producers.learnShards(1, 1)
+			c.shards.learn(1, 1)
 			d.latency[0] = time.Second
 			shared, cancel := context.WithCancelCause(t.Context())
 			stopped := errors.New("the job was stopped")
@@ -37,15 +37,15 @@ func TestASharedContextEndsOnlyItsOwnCalls(t *testing.T) {
 			}
 			time.Sleep(after)
 			synctest.Wait()
-			if n := c.combiner.shared.calls; n < 20 {
+			if n := len(c.combiner.shared.callers); n < 20 {
 				t.Errorf("%d calls are watched together", n)
 			}
 			cancel(stopped)
 			cancelled.Wait()
 			others.Wait()
 			c.combiner.running.Wait()
-			if b := c.combiner; b.shared.calls != 0 || len(b.requests) != 0 {
-				t.Errorf("%d watched calls and %d requests remain", b.shared.calls, len(b.requests))
+			if b := c.combiner; len(b.shared.callers) != 0 || len(b.lanes) != 0 {
+				t.Errorf("%d watched calls and %d lanes with requests remain", len(b.shared.callers), len(b.lanes))
 			}
 		})
 	}
