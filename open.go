@@ -26,6 +26,7 @@ import (
 	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/internal/server/stack"
 	"github.com/strandline/strandline/internal/server/volumes"
+	"github.com/strandline/strandline/internal/streams/producerpool"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -86,7 +87,7 @@ type DB struct {
 	writer server.Writer // never started if the DB is read-only
 
 	changing  atomic.Pointer[broker.Session] // see sessionFor
-	producers producerPool
+	producers producerpool.Pool[struct{}]
 	index     *fixedIndex // nil if the DB uses the catalog
 	warnings  readWarnings
 

@@ -33,20 +33,24 @@ func TestPooledProducerAfterAGapAndAReshard(t *testing.T) {
 	attempt := func(payload string, p *pooledProducer) localtier.Result {
 		t.Helper()
 		a := broker.Append{Stream: "s", Rows: []Record{{Payload: []byte(payload), Time: localtier.NoTime}}, Unique: true}
-		res, err := db.producers.append(ctx, db.session(ctx), a, p)
+		res, err := db.appendPooled(ctx, db.session(ctx), a, p)
 		check(err)
 		return res
 	}
 
 	var first, second, afterGap, unanswered, nextEpoch pooledProducer
 	attempt("first", &first)
-	if attempt("second", &second); second.ID != first.ID || second.Sequence != 2 {
+	if attempt("second", &second); second.Name != first.Name || second.Sequence != 2 {
 		t.Errorf("%+v was not reused: %+v", first, second)
 	}
-	db.producers.idle[0][0].Sequence = 9
+	chain := db.session(ctx).ChainOf("s")
+	ahead := db.producers.Take(chain)
+	ahead.Sequence = 8
+	db.producers.Put(ahead, chain)
 	attempt("after a gap", &afterGap)
-	if id, sequence := segment.OriginalProducer(afterGap.ID, afterGap.Sequence); id != first.ID || sequence != 9 || len(db.producers.idle[0]) != 0 {
-		t.Errorf("resumed as %+v, with %+v idle", afterGap, db.producers.idle)
+	idle := db.producers.Take(chain) // a new one, if none is idle
+	if id, sequence := segment.OriginalProducer(afterGap.Name, afterGap.Sequence); id != first.Name || sequence != 9 || idle.Sequence != 1 {
+		t.Errorf("resumed as %+v, with %+v idle", afterGap, idle)
 	}
 
 	want := attempt("unanswered", &unanswered)
@@ -61,7 +65,7 @@ func TestPooledProducerAfterAGapAndAReshard(t *testing.T) {
 	if got := attempt("unanswered", &unanswered); !got.Repeated || got.Epoch != want.Epoch || got.First != want.First {
 		t.Errorf("the retry returned %+v, want %+v", got, want)
 	}
-	if attempt("next epoch", &nextEpoch); nextEpoch.ID == unanswered.ID {
+	if attempt("next epoch", &nextEpoch); nextEpoch.Name == unanswered.Name {
 		t.Errorf("%+v was reused in the next epoch", unanswered)
 	}
 

@@ -95,7 +95,7 @@ func (db *DB) append(ctx context.Context, stream string, rows []Record, o *Appen
 	reportRepeat := o.ReportRepeat
 	if err := db.call(ctx, op, func(ctx context.Context, s *broker.Session) (err error) {
 		if a.Unique {
-			res, err = db.producers.append(ctx, s, a, &borrowed)
+			res, err = db.appendPooled(ctx, s, a, &borrowed)
 		} else {
 			res, err = s.Append(ctx, a)
 		}
