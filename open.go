@@ -16,6 +16,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/base/advice"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/bucket/doctor"
 	"github.com/strandline/strandline/internal/httpapi"
@@ -28,6 +29,7 @@ import (
 	"github.com/strandline/strandline/internal/server/volumes"
 	"github.com/strandline/strandline/internal/streams/producerpool"
 	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -268,3 +270,44 @@ func (db *DB) shutdown() error {
 	}
 	return err
 }
+
+// Credentials sign the requests to a bucket: an AccessKey and a SecretKey, and for temporary ones a
+// SessionToken and the time when it Expires.
+type Credentials = objstore.Credentials
+
+// CredentialsFunc returns the credentials for a store, which is a bucket's URL without its class. It is
+// called by Open, shortly before its last result expires, and when the store reports that it has. It
+// must be safe for concurrent use. The text of its error is never shown, but errors.Is finds it.
+type CredentialsFunc func(ctx context.Context, store string) (Credentials, error)
+
+// StaticCredentials uses the same keys for all buckets. The session token may be empty.
+func StaticCredentials(accessKey, secretKey, sessionToken string) CredentialsFunc {
+	return func(context.Context, string) (Credentials, error) {
+		return Credentials{AccessKey: accessKey, SecretKey: secretKey, SessionToken: sessionToken}, nil
+	}
+}
+
+// defaultLogger reports faults of background work, such as failing uploads, which no call returns.
+func defaultLogger() *slog.Logger { return slog.New(warningsOnly{slog.Default().Handler()}) }
+
+// warningsOnly keeps routine events out of the program's log.
+type warningsOnly struct{ slog.Handler }
+
+func (h warningsOnly) Enabled(ctx context.Context, level slog.Level) bool {
+	return level >= slog.LevelWarn && h.Handler.Enabled(ctx, level)
+}
+
+func (h warningsOnly) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return warningsOnly{h.Handler.WithAttrs(attrs)}
+}
+
+func (h warningsOnly) WithGroup(name string) slog.Handler {
+	return warningsOnly{h.Handler.WithGroup(name)}
+}
+
+// libraryError is an error of the code that the library shares with the command line. It names
+// Options instead of flags.
+type libraryError struct{ cause error }
+
+func (e libraryError) Error() string { return advice.ForLibrary(e.cause) }
+func (e libraryError) Unwrap() error { return e.cause }

@@ -4,12 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
+	"log/slog"
 	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,9 +22,13 @@ import (
 
 	"github.com/strandline/strandline"
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -216,4 +225,144 @@ func BenchmarkRows(b *testing.B) {
 			}
 		}
 	})
+}
+
+// misleadEnvironment makes any use of the usual AWS sources fail.
+func misleadEnvironment(t *testing.T) {
+	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
+	t.Setenv("AWS_PROFILE", "absent")
+	t.Setenv("AWS_ACCESS_KEY_ID", "environment")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "environment")
+}
+
+// urlsOfBothDrivers returns two stores in a bucket.
+func urlsOfBothDrivers(endpoint, bucket string) []string {
+	return []string{
+		"s3://" + bucket + "/a?path-style=true&endpoint=" + endpoint,
+		"minio://" + strings.TrimPrefix(endpoint, "http://") + "/" + bucket + "/b?tls=false",
+	}
+}
+
+func TestEachDBHasItsOwnCredentials(t *testing.T) {
+	server := realstore.Minio(t)
+	stores := urlsOfBothDrivers(server.URL, server.NewBucket(t))
+	misleadEnvironment(t)
+	for _, store := range stores {
+		o := strandline.Options{Dir: t.TempDir(), Shards: 1, Stores: []string{store}, Credentials: strandline.StaticCredentials(server.AccessKey, server.SecretKey, "")}
+		db := open(t, o)
+		o.ReadOnly = true
+		reader := open(t, o)
+		o.Credentials = strandline.StaticCredentials(server.AccessKey, "wrong-secret", "")
+		if _, err := strandline.Open(t.Context(), o); !errors.Is(err, objstore.ErrDenied) || strings.Contains(err.Error(), "wrong-secret") {
+			t.Errorf("%s with a wrong key: %v", store, err)
+		}
+		_, err := db.Append(t.Context(), "s", []byte("row"))
+		noError(t, errors.Join(err, db.Flush(t.Context())))
+		if got, err := payloads(t.Context(), reader, "s", strandline.ReadOptions{}); err != nil || len(got) != 1 {
+			t.Errorf("%s: got %q, %v", store, got, err)
+		}
+	}
+}
+
+func TestCredentialsFunc(t *testing.T) {
+	misleadEnvironment(t)
+	var renewed atomic.Bool
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		code := "ExpiredToken"
+		if r.Header.Get("X-Amz-Security-Token") == "token-2" {
+			renewed.Store(true)
+			code = "AccessDenied"
+		}
+		http.Error(w, "<Error><Code>"+code+"</Code></Error>", http.StatusForbidden)
+	}))
+	defer server.Close()
+	refuse := func(store string, want error, credentials strandline.CredentialsFunc) {
+		t.Helper()
+		_, err := strandline.Open(t.Context(), strandline.Options{Dir: t.TempDir(), Stores: []string{store}, Credentials: credentials})
+		if !errors.Is(err, want) || strings.Contains(err.Error(), "hidden") {
+			t.Errorf("%s: got %v, want %v", store, err, want)
+		}
+	}
+	for _, store := range urlsOfBothDrivers(server.URL, "bucket") {
+		calls, failure := 0, errors.New("hidden")
+		refuse(store, objstore.ErrDenied, func(_ context.Context, given string) (strandline.Credentials, error) {
+			if given != store {
+				t.Errorf("called for %s, want %s", given, store)
+			}
+			calls++
+			return strandline.Credentials{AccessKey: "key", SecretKey: "hidden", SessionToken: fmt.Sprint("token-", calls)}, nil
+		})
+		if !renewed.Swap(false) {
+			t.Errorf("%s: the expired token was not replaced", store)
+		}
+		refuse(store, failure, func(context.Context, string) (strandline.Credentials, error) {
+			return strandline.Credentials{}, failure
+		})
+		refuse(store, objstore.ErrDenied, strandline.StaticCredentials("", "", ""))
+		refuse(store+"&profile=other", objstore.ErrInvalid, strandline.StaticCredentials("key", "hidden", ""))
+	}
+}
+
+func TestCredentialsAreNotPrinted(t *testing.T) {
+	keys := strandline.Credentials{AccessKey: "hidden", SecretKey: "hidden", SessionToken: "hidden"}
+	var out strings.Builder
+	fmt.Fprintf(&out, "%+v %#v", keys, &keys)
+	slog.New(slog.NewJSONHandler(&out, nil)).Info("opening", "keys", keys, "nested", []strandline.Credentials{keys})
+	if strings.Contains(out.String(), "hidden") {
+		t.Error(out.String())
+	}
+}
+
+func TestErrorsUseLibraryTerms(t *testing.T) {
+	t.Parallel()
+	ctx, dir := t.Context(), t.TempDir()
+	check := func(err, kind error, want string) {
+		t.Helper()
+		if err == nil || kind != nil && !errors.Is(err, kind) || !strings.Contains(err.Error(), want) {
+			t.Fatalf("got %v, want %v naming %q", err, kind, want)
+		}
+		for _, term := range []string{" --", "strandline up", "http://embedded", `{"below"`, "()"} {
+			if strings.Contains(err.Error(), term) {
+				t.Errorf("%q appears in: %v", term, err)
+			}
+		}
+	}
+	opening := func(o strandline.Options) error {
+		_, err := strandline.Open(ctx, o)
+		return err
+	}
+	check(opening(strandline.Options{Dir: t.TempDir(), Stores: []string{"foo"}}), nil, "Options.Stores")
+	check(opening(strandline.Options{Dir: filepath.Join(dir, "missing"), ReadOnly: true}), nil, "Options.ReadOnly")
+	check(opening(strandline.Options{Dir: dir, ReadOnly: true}), nil, "Options.ReadOnly")
+
+	db := open(t, strandline.Options{Dir: dir, Shards: 1})
+	second := strandline.Options{Dir: t.TempDir(), Stores: []string{"file://" + dir + "/bucket"}, Catalog: "sqlite://" + dir + "/catalog.db"}
+	check(opening(second), localtier.ErrHeld, "embedded")
+	other := t.TempDir()
+	noError(t, open(t, strandline.Options{Dir: other}).Close())
+	check(opening(strandline.Options{Dir: other, Stores: second.Stores}), nil, "Options.Catalog")
+	check(opening(strandline.Options{Dir: other, CatalogSchema: "logs"}), nil, "Options.CatalogSchema")
+	_, err := db.Append(ctx, "s", []byte("a"))
+	noError(t, err)
+	check(db.Trim(ctx, "s", ""), client.ErrInvalid, "Row.Position")
+	noError(t, db.Close())
+	check(db.Flush(ctx), strandline.ErrClosed, "flush")
+}
+
+func TestWarningsReachTheDefaultLog(t *testing.T) {
+	var logged strings.Builder
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&logged) // where slog's default handler writes
+	dir, server := t.TempDir(), realstore.Minio(t)
+	misleadEnvironment(t)
+	noError(t, os.MkdirAll(filepath.Join(dir, "buckets.json", "obstacle"), 0o700))
+	db, err := strandline.Open(t.Context(), strandline.Options{
+		Dir: dir, Stores: urlsOfBothDrivers(server.URL, server.NewBucket(t))[:1],
+		Credentials: strandline.StaticCredentials(server.AccessKey, server.SecretKey, ""),
+	})
+	noError(t, err)
+	noError(t, db.Close())
+	if text := logged.String(); !strings.Contains(text, "buckets.json") || strings.Contains(text, "INFO") {
+		t.Errorf("logged %q, want only the warning", text)
+	}
 }

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"iter"
+	"log/slog"
 	"strconv"
+	"sync/atomic"
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
@@ -132,4 +134,30 @@ func rangeOf(o *ReadOptions, epoch segment.Epoch) (broker.Range, error) {
 		r.Limit = min(cmp.Or(r.Limit, o.Tail), o.Tail) // a resumed read must not run on into newer rows
 	}
 	return r, err
+}
+
+// readWarnings logs that a read stopped at an open transaction, or that a filter omitted rows that it could not judge.
+// It does not repeat itself for a program that polls.
+type readWarnings struct {
+	log *slog.Logger // may be nil
+
+	warnedOpen, warnedNoSeverity, warnedUncertain atomic.Bool
+}
+
+func (w *readWarnings) openTransaction(op string) {
+	if w.log != nil && !w.warnedOpen.Swap(true) {
+		w.log.Warn("recent rows may be missing: the read stopped at an open Kafka transaction", "op", op)
+	}
+}
+
+func (w *readWarnings) noSeverity(op string) {
+	if w.log != nil && !w.warnedNoSeverity.Swap(true) {
+		w.log.Warn("the severity filter omitted rows that have no severity or are not OTLP log records", "op", op)
+	}
+}
+
+func (w *readWarnings) uncertain(op string) {
+	if w.log != nil && !w.warnedUncertain.Swap(true) {
+		w.log.Warn("the where filter omitted rows that may match", "op", op)
+	}
 }

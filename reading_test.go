@@ -2,16 +2,25 @@ package strandline_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"math"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/strandline/strandline"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/recovery/rebuild"
+	"github.com/strandline/strandline/segment"
 )
 
 func numberedPayload(i int) []byte { return fmt.Appendf(nil, "%0256d", i) }
@@ -134,5 +143,161 @@ func TestRowsWithAFilter(t *testing.T) {
 	noError(t, db.Close())
 	if n := strings.Count(logged.String(), "no severity"); n != 1 {
 		t.Errorf("%d warnings about rows without a severity, want 1", n)
+	}
+}
+
+func TestReadOnlyReadIsCompleteOrFails(t *testing.T) {
+	t.Parallel()
+	ctx, dir := t.Context(), t.TempDir()
+	db := open(t, strandline.Options{Dir: dir, Shards: 1})
+	_, err := db.Append(ctx, "s", []byte("a"))
+	noError(t, errors.Join(err, db.Flush(ctx)))
+	_, err = db.Append(ctx, "s", []byte("local"))
+	noError(t, err)
+	reader := open(t, strandline.Options{Dir: dir, ReadOnly: true})
+	check := func(stream string, o strandline.ReadOptions, want error) {
+		t.Helper()
+		var last error
+		for _, err := range reader.Rows(ctx, stream, o) {
+			last = err
+		}
+		if !errors.Is(last, want) {
+			t.Errorf("%s, %+v: got %v, want %v", stream, o, last, want)
+		}
+	}
+	check("s", strandline.ReadOptions{Published: true}, nil)
+	check("s", strandline.ReadOptions{Limit: 1}, nil)
+	check("s", strandline.ReadOptions{}, client.ErrIncomplete)
+	check("s", strandline.ReadOptions{Limit: 2}, client.ErrIncomplete)
+	check("s", strandline.ReadOptions{Tail: 1}, client.ErrIncomplete)
+	check("new", strandline.ReadOptions{}, client.ErrIncomplete)
+	var listed error
+	for _, err := range reader.Client().Streams(ctx, "") {
+		listed = err
+	}
+	if !errors.Is(listed, client.ErrIncomplete) {
+		t.Errorf("the list ended with %v", listed)
+	}
+	noError(t, db.Flush(ctx))
+	check("s", strandline.ReadOptions{}, nil)
+}
+
+func TestReadFailsAfterARebuildUnderIt(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	writer := open(t, strandline.Options{Dir: dir})
+	_, err := writer.Append(ctx, "s", []byte("row"))
+	noError(t, errors.Join(err, writer.Close()))
+	reader := open(t, strandline.Options{Dir: dir, ReadOnly: true})
+	_, err = node.Rebuild(ctx, node.Config{Dir: dir}, rebuild.Options{})
+	noError(t, err)
+	_, err = payloads(ctx, reader, "s", strandline.ReadOptions{})
+	if p, ok := errors.AsType[*client.Problem](err); !ok || p.Code != "rolled-back" || ctx.Err() != nil {
+		t.Errorf("got %v, want rolled-back", err)
+	}
+}
+
+func TestCopyTheEndOfATimeRange(t *testing.T) {
+	db, err := strandline.Open(t.Context(), strandline.Options{Dir: t.TempDir(), Shards: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	exact := strandline.AppendOptions{ExactTimes: true}
+	_, failure := db.AppendRows(t.Context(), "a", []strandline.Record{{Time: 1}, {Txn: []byte("t"), Payload: []byte("p")}, {Time: 5}}, exact)
+	for row, err := range db.Rows(t.Context(), "a", strandline.ReadOptions{Tail: 1, Until: time.Unix(0, 5)}) {
+		_, appendErr := db.AppendRows(t.Context(), "b", []strandline.Record{row.Row}, exact)
+		failure = errors.Join(failure, err, appendErr)
+	}
+	got := ""
+	for row, err := range db.Rows(t.Context(), "b", strandline.ReadOptions{}) {
+		got, failure = got+fmt.Sprintf("%d %s %s;", row.Time, row.Txn, row.Payload), errors.Join(failure, err)
+	}
+	if err := errors.Join(failure, db.Close()); err != nil || got != "0 t p;" {
+		t.Errorf("copied %q, %v", got, err)
+	}
+}
+
+func TestKafkaFieldsInEveryPackage(t *testing.T) {
+	t.Parallel()
+	const partition, plain = "topics/t/0", "other/t/0"
+	ctx, dir := t.Context(), t.TempDir()
+	db := open(t, strandline.Options{Dir: dir, Shards: 1})
+	n, err := node.Open(ctx, node.Config{Dir: dir}, node.ModeWrite)
+	noError(t, err)
+	defer func() { noError(t, n.Close()) }()
+	_, err = topic.RecordPrefix(ctx, n.Catalog, "")
+	noError(t, err)
+
+	want := []*strandline.KafkaRecord{
+		{Offset: 0, Timestamp: 1000},
+		{Offset: 1, Timestamp: -1, Key: []byte{}, Tombstone: true},
+		{Offset: 2, Timestamp: math.MaxInt64, Key: []byte{0xff}, Headers: []segment.KafkaHeader{
+			{Key: "h"}, {Key: "h", Value: []byte{}}, {Key: "\xfe", Value: []byte{0xfd}}, {Value: []byte("text")},
+		}},
+	}
+	for _, w := range want {
+		r := topic.Record{Key: w.Key}
+		r.SetTimestamp(w.Timestamp)
+		if !w.Tombstone {
+			r.Value = []byte{}
+		}
+		for _, h := range w.Headers {
+			r.Headers = append(r.Headers, topic.Header(h))
+		}
+		_, err = db.AppendRows(ctx, partition, []strandline.Record{{Time: r.Time, Txn: r.Explicit()}}, strandline.AppendOptions{})
+		noError(t, err)
+		_, err = db.AppendRows(ctx, plain, []strandline.Record{r.Row()}, strandline.AppendOptions{})
+		noError(t, err)
+	}
+	none := make([]*strandline.KafkaRecord, len(want))
+	check := func(name string, rows func(context.Context, string, strandline.ReadOptions) iter.Seq2[strandline.Row, error]) {
+		for i, c := range []struct {
+			stream  string
+			options strandline.ReadOptions
+			want    []*strandline.KafkaRecord
+			err     error
+		}{
+			{stream: partition, want: want},
+			{stream: partition, options: strandline.ReadOptions{Offset: new(int64(1))}, want: want[1:]},
+			{stream: partition, options: strandline.ReadOptions{Offset: new(int64(1)), Follow: true, Limit: 2}, want: want[1:]},
+			{stream: partition, options: strandline.ReadOptions{Offset: new(int64(3))}},
+			{stream: partition, options: strandline.ReadOptions{Offset: new(int64(4))}, err: client.ErrInvalid},
+			{stream: partition, options: strandline.ReadOptions{Offset: new(int64(0)), Tail: 1}, err: client.ErrConfig},
+			{stream: plain, want: none},
+			{stream: plain, options: strandline.ReadOptions{Offset: new(int64(0))}, err: client.ErrInvalid},
+		} {
+			var got []*strandline.KafkaRecord
+			var failure error
+			for row, err := range rows(ctx, c.stream, c.options) {
+				failure = err
+				if err == nil {
+					got = append(got, row.Kafka)
+				}
+			}
+			if !reflect.DeepEqual(got, c.want) || !errors.Is(failure, c.err) {
+				t.Errorf("%s, case %d: got %+v, %v", name, i, got, failure)
+			}
+		}
+	}
+	check("library", db.Rows)
+	check("client", db.Client().Rows)
+	noError(t, db.Close())
+	check("read-only library", open(t, strandline.Options{Dir: dir, ReadOnly: true}).Rows)
+
+	reader, err := coldload.New(n.Catalog, n.Classes, coldload.Config{})
+	noError(t, err)
+	for stream, want := range map[string][]*strandline.KafkaRecord{partition: want, plain: none} {
+		var got []*strandline.KafkaRecord
+		for row, err := range reader.Rows(ctx, stream, segment.Pos{}, segment.Pos{}) {
+			noError(t, err)
+			fields, err := reader.Kafka(ctx, stream, row.Clone())
+			noError(t, err)
+			got = append(got, fields)
+		}
+		if !reflect.DeepEqual(got, want) {
+			t.Errorf("coldload, %s: got %+v", stream, got)
+		}
 	}
 }

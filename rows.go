@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/rowformat"
+	"github.com/strandline/strandline/internal/streams/producerpool"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -180,3 +181,54 @@ func (db *DB) Flush(ctx context.Context) error {
 //   - listing and deleting: DescribeStreams, TrimBefore, Delete, Purge, DeletePrefix
 //   - diagnosis: Status, Shards, Events, Explain
 func (db *DB) Client() *client.Client { return db.client }
+
+// pooledProducer is the producer of all attempts of one append. It is zero before the first.
+type pooledProducer struct {
+	producerpool.Producer[struct{}]
+	resumed bool // its name has become longer, so it is not reused
+}
+
+// appendPooled makes one attempt at an append that has neither a producer nor a key. It needs a
+// producer, because the lease may expire during the fsync, or the shard may be fenced before the rows
+// are published. After a reshard, the new shard looks p up in the chain that it was taken for.
+func (db *DB) appendPooled(ctx context.Context, s *broker.Session, a broker.Append, p *pooledProducer) (localtier.Result, error) {
+	if p.Name == "" {
+		p.Producer = db.producers.Take(s.ChainOf(a.Stream))
+	}
+	a.Producer = localtier.Producer{ID: p.Name, Sequence: p.Sequence}
+	res, err := s.Append(ctx, a)
+	if gap, ok := errors.AsType[*localtier.SequenceError](err); ok && !gap.Taken() {
+		p.Resume()
+		p.resumed = true
+		a.Producer = localtier.Producer{ID: p.Name, Sequence: p.Sequence}
+		res, err = s.Append(ctx, a)
+	}
+	if err != nil {
+		return res, err
+	}
+	if !p.resumed {
+		db.producers.Put(p.Producer, segment.Chain{Epoch: res.Epoch, Shard: res.Shard})
+	}
+	return res, nil
+}
+
+// Erase permanently deletes the matching rows that were acknowledged before the call; see
+// [client.Client.Erase]. Their bytes leave the bucket only while an auditor runs.
+func (db *DB) Erase(ctx context.Context, r client.EraseRequest) (client.Erased, error) {
+	if err := db.admit(true); err != nil {
+		return client.Erased{}, operation{name: "erase"}.failed(err, false)
+	}
+	db.requests.Done() // the client's request counts itself
+	return db.client.Erase(ctx, r)
+}
+
+// Receipts lists the receipts of erasures and purges, newest first.
+func (db *DB) Receipts(ctx context.Context, o client.ReceiptOptions) iter.Seq2[client.Receipt, error] {
+	return db.client.Receipts(ctx, o)
+}
+
+// FindReceipts returns the receipt with an ID, or else all with that reference, newest first. If
+// there is none, the result is empty.
+func (db *DB) FindReceipts(ctx context.Context, idOrReference string) ([]client.Receipt, error) {
+	return db.client.FindReceipts(ctx, idOrReference)
+}

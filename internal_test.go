@@ -1,13 +1,17 @@
 package strandline
 
 import (
+	"context"
 	"errors"
+	"net/http"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -77,4 +81,58 @@ func TestPooledProducerAfterAGapAndAReshard(t *testing.T) {
 	if want := []string{"first", "second", "after a gap", "unanswered", "next epoch"}; !slices.Equal(stored, want) {
 		t.Errorf("stored %q, want %q", stored, want)
 	}
+}
+
+func TestCloseInterruptsAChangeWithAnUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	type key struct{}
+	for name, ctx := range map[string]context.Context{
+		"background": context.Background(), "cancellable": t.Context(), "detached": context.WithoutCancel(t.Context()),
+	} {
+		db, err := Open(ctx, Options{Dir: t.TempDir(), Shards: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		closed := make(chan error)
+		err = db.call(context.WithValue(ctx, key{}, name), operation{changes: true}, func(ctx context.Context, _ *broker.Session) error {
+			go func() { closed <- db.Close() }()
+			if <-ctx.Done(); ctx.Value(key{}) != name {
+				t.Errorf("%s: the caller's values are missing", name)
+			}
+			return context.Cause(ctx)
+		})
+		if !errors.Is(err, ErrClosed) || !errors.Is(err, client.ErrUnknown) {
+			t.Errorf("%s: got %v, want ErrClosed and ErrUnknown", name, err)
+		}
+		if err := <-closed; err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestOnlyChangesShareASession(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	db, err := Open(ctx, Options{Dir: t.TempDir(), Shards: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	shared := db.sessionFor(ctx, operation{changes: true})
+	if db.sessionFor(ctx, operation{changes: true}) != shared {
+		t.Error("a second change allocated a session")
+	}
+	if db.sessionFor(ctx, operation{}) == shared {
+		t.Error("a read, which keeps state in its session, got the shared one")
+	}
+	if err := db.Close(); err != nil {
+		t.Error(err)
+	}
+}
+
+// CommandClient returns a client of db that reads Kafka's attributes, as the command line does.
+func CommandClient(db *DB) (*client.Client, error) {
+	routes := httpapi.Handler(httpapi.Deps{Broker: db.broker})
+	return client.New(client.Config{
+		URL: "http://" + embeddedHost, HTTP: &http.Client{Transport: transport{db, routes}}, PartitionTxn: httpapi.ExplicitTxn,
+	})
 }
