@@ -120,7 +120,7 @@ type testWriter struct {
 
 const (
 	callsPerWriter = 12
-	sharedStreams  = 6
+	sharedStreams  = 4
 )
 
 func (w *testWriter) next(stream string, rows int) (*sentAppend, []segment.Row) {
@@ -134,9 +134,11 @@ func (w *testWriter) next(stream string, rows int) (*sentAppend, []segment.Row) 
 
 func (w *testWriter) anyStream() string { return fmt.Sprint("s", w.random.IntN(sharedStreams)) }
 
-// context makes some calls leave while they are queued, in flight or waiting for a retry.
-func (w *testWriter) context() context.Context {
-	if w.random.IntN(6) > 0 {
+// awaitRound returns the context of the next call. Calls start in the same instant, so that they share
+// requests. Some leave while they are queued, in flight or waiting for a retry.
+func (w *testWriter) awaitRound() context.Context {
+	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
+	if w.random.IntN(4) > 0 {
 		return w.t.Context()
 	}
 	ctx, cancel := context.WithTimeout(w.t.Context(), time.Microsecond<<(8+w.random.IntN(10)))
@@ -156,7 +158,7 @@ func (w *testWriter) unknown(err error) bool {
 func (w *testWriter) appendEach(stream func() string, mostRows int, send func(context.Context, string, []segment.Row) (segment.Seq, error)) {
 	for range callsPerWriter {
 		a, rows := w.next(stream(), 1+w.random.IntN(mostRows))
-		first, err := send(w.context(), a.stream, rows)
+		first, err := send(w.awaitRound(), a.stream, rows)
 		a.first, a.unknown = first, w.unknown(err)
 		for i := range rows { // the caller owns them again
 			clear(rows[i].Payload)
@@ -165,7 +167,11 @@ func (w *testWriter) appendEach(stream func() string, mostRows int, send func(co
 }
 
 // appendMany makes calls that return any of the outstanding appends. An error ends all of those.
-func (w *testWriter) appendMany(streams func() []string, send func(context.Context, map[string][]segment.Row) ([]Appended, error), wait func(context.Context) ([]Appended, error)) {
+func (w *testWriter) appendMany(
+	streams func() []string,
+	send func(context.Context, map[string][]segment.Row) ([]Appended, error),
+	wait func(context.Context) ([]Appended, error),
+) {
 	outstanding := map[string][]*sentAppend{}
 	record := func(acknowledged []Appended, err error) {
 		for _, got := range acknowledged {
@@ -187,7 +193,7 @@ func (w *testWriter) appendMany(streams func() []string, send func(context.Conte
 			a, rows[stream] = w.next(stream, 1+w.random.IntN(3))
 			outstanding[stream] = append(outstanding[stream], a)
 		}
-		record(send(w.context(), rows))
+		record(send(w.awaitRound(), rows))
 	}
 	record(wait(w.t.Context()))
 	for stream, appends := range outstanding {
