@@ -6,7 +6,13 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/mirror/mirrortable"
+	"github.com/strandline/strandline/localtier/internal/ackrecord"
+	"github.com/strandline/strandline/localtier/internal/mirroring"
+	"github.com/strandline/strandline/localtier/internal/sealing"
+	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -15,52 +21,121 @@ func (a Ack) known() bool { return a == AckLocal || a == AckMirrored || a == Ack
 
 func (a Ack) needsOnlyDisk() bool { return a == AckLocal || a == ackLeader }
 
-// acknowledge says yes to rows that are durable up to end, as asked. last is the last of them.
-func (s *shardLog) acknowledge(ctx context.Context, end wal.Offset, last segment.Seq, ack Ack) error {
+// durability has the last two steps of an append. It waits until queued frames are on the disk, and then
+// until they are as durable as their acknowledgement level asks.
+type durability struct {
+	*shardenv.Env
+	shard     durableShard
+	cfg       *Config
+	progress  *progress
+	index     *index
+	sequencer *sequencer
+	sealer    *sealing.Sealer
+	mirror    *mirroring.Mirror
+	acks      *ackrecord.Recorder
+
+	// contested is a segment that must be absorbed before any local acknowledgement, or 0. It is set
+	// before the shard serves; see compareMirrored.
+	contested segment.ID
+}
+
+// durableShard is what durability needs from its shard.
+type durableShard interface {
+	chainRow() catalog.ChainRow
+	stoppedBy() error
+	leaseRefusal() error
+	traced(ctx context.Context, t Traced) (context.Context, func(error))
+}
+
+// awaitCommit waits until rows are on the disk, and returns the end of their last frame, whose ticket is t.
+func (d *durability) awaitCommit(ctx context.Context, t wal.Ticket, first, last segment.Seq) (wal.Offset, error) {
+	waiting, committed := d.shard.traced(ctx, Traced{Step: TraceCommit, Rows: int(last-first) + 1})
+	end, err := t.Wait(waiting)
+	committed(err)
+	return end, d.endCommit(t, last, err)
+}
+
+// awaitDetached is awaitCommit for rows whose request has returned. It is neither traced nor cancelled.
+func (d *durability) awaitDetached(ctx context.Context, t wal.Ticket, last segment.Seq) (wal.Offset, error) {
+	end, err := t.Wait(context.WithoutCancel(ctx))
+	return end, d.endCommit(t, last, err)
+}
+
+func (d *durability) endCommit(t wal.Ticket, last segment.Seq, err error) error {
+	// The first of the appends that shared a write adds all of their frames to the index.
+	if !d.index.has(last) {
+		if streams := d.index.settle(); streams >= d.cfg.MaxStreams {
+			d.sealer.WantNow()
+		}
+	}
+	if err != nil {
+		return d.sequencer.waitFailed("append: the rows", t, err)
+	}
+	return nil
+}
+
+// noteCaller tells the sealer of a native request whose acknowledgement is about to be awaited.
+func (d *durability) noteCaller(ack Ack, id segment.ID, rows int) {
+	if d.waitOf(ack) == sealing.ForUpload {
+		d.sealer.CallerWaits(id, rows)
+	}
+}
+
+// acknowledgeStored is acknowledge for rows that an earlier call has stored. end is zero unless the caller
+// has just waited for their write.
+func (d *durability) acknowledgeStored(ctx context.Context, end wal.Offset, first, last segment.Seq, ack Ack) error {
+	if end.Segment == 0 && ack != AckLocal {
+		end.Segment = d.segmentOf(first, last)
+	}
+	return d.acknowledge(ctx, end, last, ack)
+}
+
+// acknowledge waits until rows that are on the disk up to end are as durable as ack asks. last is the last of them.
+func (d *durability) acknowledge(ctx context.Context, end wal.Offset, last segment.Seq, ack Ack) error {
 	if ack == AckMirrored {
-		// The gate takes the place of the lease.
-		return s.mirror.Wait(ctx, end.Segment, last)
+		// A takeover closes the mirror's gate, which therefore takes the place of the lease.
+		return d.mirror.Wait(ctx, end.Segment, last)
 	}
 	if ack == AckShared {
-		// No look at the lease: the absorb is guarded by the catalog itself.
-		ctx, done := s.traced(ctx, Traced{Step: TraceShared, Segment: end.Segment})
-		err := s.waitShared(ctx, end.Segment)
+		// The catalog checks the term when it absorbs the slot, so no lease is needed.
+		ctx, done := d.shard.traced(ctx, Traced{Step: TraceShared, Segment: end.Segment})
+		err := d.waitShared(ctx, end.Segment)
 		done(err)
 		return err
 	}
-	if s.contested != 0 {
-		if err := s.waitShared(ctx, s.contested); err != nil {
+	if d.contested != 0 {
+		if err := d.waitShared(ctx, d.contested); err != nil {
 			return err
 		}
 	}
 	if last != 0 { // a consumer's change has no rows, and is never salvaged
-		if err := s.acks.Withdraw(ctx); err != nil {
+		if err := d.acks.Withdraw(ctx); err != nil {
 			return err
 		}
-		s.index.reveal(last + 1) // a retry can be local although its original was not
+		d.index.reveal(last + 1) // a retry can be local although its original was not
 	}
 	if ack == ackLeader {
-		s.sealer.Want(end.Segment)
+		d.sealer.Want(end.Segment)
 	}
-	// The lease is asked again after the fsync: a process that was stalled in between
+	// The lease is checked again after the fsync, because a process that stalled in between
 	// may have lost the chain.
-	if s.stoppedBy() != nil {
+	if d.shard.stoppedBy() != nil {
 		// Returns at once: nil if the shard published the rows before it stopped.
-		return s.waitShared(ctx, cmp.Or(end.Segment, s.wal.State().Segment))
+		return d.waitShared(ctx, cmp.Or(end.Segment, d.WAL().State().Segment))
 	}
-	return s.leaseRefusal()
+	return d.shard.leaseRefusal()
 }
 
-// poisonLook is how often a shared acknowledgement looks whether its segment can
-// still be sealed: a poisoned log tells nobody who does not ask.
-const poisonLook = time.Second
+// poisonPoll is how often a shared acknowledgement checks that its segment can still be
+// sealed. A poisoned log notifies nobody.
+const poisonPoll = time.Second
 
 // waitShared returns once the segment is absorbed.
-func (s *shardLog) waitShared(ctx context.Context, id segment.ID) error {
-	var look <-chan time.Time
-	p := &s.progress
+func (d *durability) waitShared(ctx context.Context, id segment.ID) error {
+	var poll <-chan time.Time
+	p := d.progress
 	for {
-		poison := s.wal.Err()
+		poison := d.WAL().Err()
 		p.mu.Lock()
 		done, stopped, changed := p.absorbed >= id, p.stopped, p.changed
 		sealed := len(p.sealed) > 0 && p.sealed[len(p.sealed)-1].ID >= id
@@ -69,20 +144,46 @@ func (s *shardLog) waitShared(ctx context.Context, id segment.ID) error {
 		case done:
 			return nil
 		case stopped != nil:
-			return fmt.Errorf("the write is durable in %s, but not in the bucket: %w", s.dir, stopped)
+			return fmt.Errorf("the write is durable in %s, but not in the bucket: %w", d.Dir, stopped)
 		case poison != nil && !sealed:
 			// They stay in a segment that only the next start can seal.
-			return fmt.Errorf("the write is durable in %s, but not in the bucket: %w", s.dir, s.poisoned(poison))
+			return fmt.Errorf("the write is durable in %s, but not in the bucket: %w", d.Dir, d.sequencer.poisoned(poison))
 		}
-		if s.sealer.Want(id); look == nil {
-			look = time.Tick(poisonLook)
+		d.sealer.Want(id)
+		if poll == nil {
+			poll = time.Tick(poisonPoll)
 		}
 		select {
 		case <-changed:
 			wakeup.Yield(ctx)
-		case <-look:
+		case <-poll:
 		case <-ctx.Done():
-			return fmt.Errorf("the write is durable in %s, not yet known to be in the bucket: %w", s.dir, context.Cause(ctx))
+			return fmt.Errorf("the write is durable in %s, not yet known to be in the bucket: %w", d.Dir, context.Cause(ctx))
 		}
 	}
+}
+
+// waitOf returns what an acknowledgement currently waits for.
+func (d *durability) waitOf(ack Ack) sealing.Wait {
+	switch {
+	case ack == AckMirrored && d.MirrorTable.Known() == mirrortable.Enabled:
+		return sealing.ForMirror
+	case ack == AckMirrored, ack == AckShared:
+		return sealing.ForUpload
+	}
+	return sealing.ForDisk
+}
+
+// segmentOf returns a segment whose absorb puts a frame's rows in the bucket, or 0 if they are there.
+func (d *durability) segmentOf(first, last segment.Seq) segment.ID {
+	for _, seg := range d.WAL().Sealed() {
+		if seg.Base <= first && first < seg.Next {
+			return seg.ID
+		}
+	}
+	// The chain row advances before a segment may be unlinked, so this comes second.
+	if d.shard.chainRow().NextSeq > last {
+		return 0
+	}
+	return d.WAL().State().Segment // theirs, or one that is absorbed after theirs
 }

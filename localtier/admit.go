@@ -1,10 +1,10 @@
 package localtier
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
+	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -16,87 +16,83 @@ const (
 	retryPublish = 2 * time.Second
 	// retryDisk: somebody has to free space.
 	retryDisk = 10 * time.Second
-	// stallPause is how long appends stay away from a disk that refused a write.
-	stallPause = time.Second
 )
 
-// refusal says why the shard takes no rows at all, or nil.
-func (s *shardLog) refusal() error {
-	if err := s.progress.refusal(); err != nil {
-		return err
-	}
-	if err := s.witness.Stale(); err != nil {
-		return err
-	}
-	if err := s.wal.Err(); err != nil {
-		return s.poisoned(err)
-	}
-	return s.leaseRefusal()
+// admission decides whether a shard accepts new rows, before anything is written.
+type admission struct {
+	*shardenv.Env
+	shard     admittingShard
+	cfg       *Config
+	progress  *progress
+	disk      *freeDisk
+	stalls    *stalls
+	sequencer *sequencer
 }
 
-// refusal says why the shard's service is over, or nil.
-func (p *progress) refusal() error {
-	if !p.over.Load() {
-		return nil
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	switch {
-	case p.epoch != nil && (p.stopped == nil || errors.Is(p.stopped, ErrClosed)):
-		return p.epoch
-	case p.stopped != nil:
-		return p.stopped
-	case p.closing:
-		return ErrClosed
-	}
-	return nil
+// admittingShard is what admission needs from its shard.
+type admittingShard interface {
+	refusal() error
+	leaseRefusalAt(now time.Time) error
+	unpublished() (segments int, bytes int64)
 }
 
-func (s *shardLog) poisoned(err error) error {
-	return &ShardError{
-		Chain: s.chain, Dir: s.dir, Doing: "append", Err: err,
-		Next: "appends are rejected until the writer restarts: check the disk first",
-	}
-}
-
-// leaseRefusal: a local acknowledgement is a promise about this disk only, and by
-// the lease's end another disk may be the chain's.
-func (s *shardLog) leaseRefusal() error { return s.leaseRefusalAt(s.now()) }
-
-func (s *shardLog) leaseRefusalAt(now time.Time) error {
-	if s.cfg.AckAfterLease || s.lease.GoodAt(now) {
-		return nil
-	}
-	return &ShardError{
-		Chain: s.chain, Dir: s.dir, Doing: "acknowledge", Kind: ErrLeaseLost,
-		Next: fmt.Sprintf("it expired at %s; appends resume once the catalog renews it", s.lease.End().Format(time.RFC3339)),
-	}
-}
-
-// admit checks an append before anything is written, and cuts its rows into frames,
-// which it appends to `to`.
-func (s *shardLog) admit(to [][]segment.Row, q *request) ([][]segment.Row, int64, error) {
-	if err := s.progress.refusal(); err != nil {
+// admit checks an append, sets the times of its rows, and cuts them into frames. It returns those in
+// the memory of the empty slice to, and a bound on their size in the log.
+func (a *admission) admit(to [][]segment.Row, q *request) ([][]segment.Row, int64, error) {
+	if err := a.progress.refusal(); err != nil {
 		return nil, 0, err
 	}
-	if err := s.witness.Stale(); err != nil {
+	if err := a.Witness.Stale(); err != nil {
 		return nil, 0, err
 	}
-	frames, size, err := s.admitRows(to, q)
+	frames, size, err := a.admitRows(to, q)
 	if err != nil {
-		// A poisoned log comes before any other reason. If there is none, it says so
-		// itself when it is given the frames.
-		if poison := s.wal.Err(); poison != nil {
-			err = s.poisoned(poison)
+		// A poisoned log comes before any other reason. If there is none, the log reports it when it gets the frames.
+		if poison := a.WAL().Err(); poison != nil {
+			err = a.sequencer.poisoned(poison)
 		}
 		return nil, 0, err
+	}
+	if !q.needsOneFrame() {
+		return frames, size, nil
+	}
+	size += producerBytes
+	if !fitsOneFrame(frames, size) {
+		return nil, 0, fmt.Errorf("%w: one append of an idempotent producer, or one Kafka record, has to fit a frame of %d bytes: append fewer rows at once",
+			ErrTooLarge, segment.MaxFrameBytes)
 	}
 	return frames, size, nil
 }
 
-func (s *shardLog) admitRows(to [][]segment.Row, q *request) ([][]segment.Row, int64, error) {
-	now := s.now()
-	if err := s.leaseRefusalAt(now); err != nil {
+// admitBytes is admit for a caller that has cut and measured its frames itself.
+func (a *admission) admitBytes(size int64) error {
+	if err := a.shard.refusal(); err != nil {
+		return err
+	}
+	if size == 0 {
+		return nil
+	}
+	return a.pressure(a.Now(), size)
+}
+
+// confirmRoom keeps a full queue from accepting only some frames of an append. Of a single frame, the
+// log decides that itself. The append lock is held, so nobody else adds to the queue.
+func (a *admission) confirmRoom(frames int, size int64) error {
+	if frames <= 1 {
+		return nil
+	}
+	if queued := a.WAL().Unflushed(); queued > 0 && queued+size > a.maxQueued() {
+		return a.sequencer.explain(wal.ErrBackpressure)
+	}
+	return nil
+}
+
+// maxQueued is how many bytes the log lets wait for the disk.
+func (a *admission) maxQueued() int64 { return 2 * a.segmentBytes() }
+
+func (a *admission) admitRows(to [][]segment.Row, q *request) ([][]segment.Row, int64, error) {
+	now := a.Now()
+	if err := a.shard.leaseRefusalAt(now); err != nil {
 		return nil, 0, err
 	}
 	if len(q.rows) == 0 {
@@ -111,10 +107,10 @@ func (s *shardLog) admitRows(to [][]segment.Row, q *request) ([][]segment.Row, i
 	if err != nil {
 		return nil, 0, err
 	}
-	if limit := 2 * s.segmentBytes(); size > limit {
+	if limit := a.maxQueued(); size > limit {
 		return nil, 0, fmt.Errorf("%w: one append of %d bytes, at most %d: append fewer rows at once", ErrTooLarge, size, limit)
 	}
-	return frames, size, s.pressure(now, size)
+	return frames, size, a.pressure(now, size)
 }
 
 // openMost bounds what unpublished counts beside the sealed segments, in segments: the
@@ -123,51 +119,43 @@ func (s *shardLog) admitRows(to [][]segment.Row, q *request) ([][]segment.Row, i
 // segments).
 const openMost = 4
 
-// pressure holds an append against the caps.
-func (s *shardLog) pressure(now time.Time, size int64) error {
+// pressure compares an append with the limits on unpublished bytes and free disk space.
+func (a *admission) pressure(now time.Time, size int64) error {
 	full := func(retry time.Duration, format string, args ...any) error {
-		return &BackpressureError{Chain: s.chain, Reason: fmt.Sprintf(format, args...), RetryAfter: retry}
+		return &BackpressureError{Chain: a.Chain, Reason: fmt.Sprintf(format, args...), RetryAfter: retry}
 	}
-	// Far below the cap the log is not asked.
-	if s.progress.sealedBytes.Load()+openMost*s.segmentBytes() > s.cfg.MaxUnpublished-size {
-		if _, bytes := s.unpublished(); bytes+size > s.cfg.MaxUnpublished {
-			s.stalls.noteOverLimit()
-			return full(retryPublish, "%d bytes are waiting to be published, the limit is %d", bytes, s.cfg.MaxUnpublished)
+	// Far below the limit, this avoids the log's lock.
+	if a.progress.sealedBytes.Load()+openMost*a.segmentBytes() > a.cfg.MaxUnpublished-size {
+		if _, bytes := a.shard.unpublished(); bytes+size > a.cfg.MaxUnpublished {
+			a.stalls.noteOverLimit()
+			return full(retryPublish, "%d bytes are waiting to be published, the limit is %d", bytes, a.cfg.MaxUnpublished)
 		}
 	}
-	free, err := s.disk.leftAt(now)
+	free, err := a.disk.leftAt(now)
 	if err != nil {
 		return fmt.Errorf("check free disk space: %w", err)
 	}
-	if free < s.cfg.MinFreeDisk {
+	if free < a.cfg.MinFreeDisk {
 		return &BackpressureError{
-			Chain: s.chain, Full: true, RetryAfter: retryDisk,
-			Reason: fmt.Sprintf("%d bytes are free on the disk of %s, and --min-free-disk reserves %d", free, s.dir, s.cfg.MinFreeDisk),
+			Chain: a.Chain, Full: true, RetryAfter: retryDisk,
+			Reason: fmt.Sprintf("%d bytes are free on the disk of %s, and --min-free-disk reserves %d", free, a.Dir, a.cfg.MinFreeDisk),
 		}
 	}
 	return nil
 }
 
-func (s *shardLog) segmentBytes() int64 {
-	if s.cfg.WAL.SegmentBytes != 0 {
-		return s.cfg.WAL.SegmentBytes
+func (a *admission) segmentBytes() int64 {
+	if a.cfg.WAL.SegmentBytes != 0 {
+		return a.cfg.WAL.SegmentBytes
 	}
 	return wal.DefaultSegmentBytes
 }
 
-// refusedByLog turns what the log says of a full queue or disk into backpressure.
-func (s *shardLog) refusedByLog(err error) error {
-	switch {
-	case errors.Is(err, wal.ErrBackpressure):
-		return &BackpressureError{Chain: s.chain, Reason: err.Error(), RetryAfter: retryFlush}
-	case errors.Is(err, wal.ErrPoisoned):
-		return s.poisoned(err)
-	case errors.Is(err, wal.ErrFull):
-		return &BackpressureError{Chain: s.chain, Reason: fmt.Sprintf("%s: %v", s.dir, err), RetryAfter: retryDisk, Full: true}
-	case errors.Is(err, wal.ErrClosed):
-		return ErrClosed
-	}
-	return err
+// producerBytes bounds what a producer takes in a batch: its name and two varints.
+const producerBytes = segment.MaxProducerName + 2*10
+
+func fitsOneFrame(frames [][]segment.Row, size int64) bool {
+	return len(frames) <= 1 && size <= segment.FrameHeaderBytes+segment.MaxFrameBytes
 }
 
 // rowBytes bounds what a row takes in a frame: three varints and its bytes.

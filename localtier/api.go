@@ -117,6 +117,11 @@ type Result struct {
 	Pending bool
 }
 
+// Token returns the position of one of the rows, as a reader passes it back.
+func (r Result) Token(seq segment.Seq) segment.Token {
+	return segment.Token{Epoch: r.Epoch, Term: r.Term, Seq: seq}
+}
+
 // State of a shard.
 type State string
 

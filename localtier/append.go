@@ -1,287 +1,255 @@
 package localtier
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"time"
 
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
-	"github.com/strandline/strandline/internal/streams/namespace"
+	"github.com/strandline/strandline/localtier/internal/ackrecord"
+	"github.com/strandline/strandline/localtier/internal/condition"
+	"github.com/strandline/strandline/localtier/internal/mirroring"
+	"github.com/strandline/strandline/localtier/internal/salvage"
 	"github.com/strandline/strandline/localtier/internal/sealing"
+	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
 
-// append is 03 §1 for one shard: admit, number and queue, wait for the disk,
-// answer as asked.
-func (s *shardLog) append(ctx context.Context, q *request) (Result, error) {
-	if err := s.overdue.admit(ctx, q); err != nil {
+// appendPipeline takes the appends of one shard from the Writer to the log. Its steps are:
+//
+//	route        Writer.beginAppend    finds the shard, and delays its handover until endAppend
+//	classify     classify              decides whether the stream is a Kafka partition
+//	deduplicate  retryChecker          answers a retry with its original result
+//	admit        admission             checks the lease and the limits, sets times, and cuts frames
+//	enqueue      readCondition         reads the stream's end, if the append has a condition
+//	             enqueueLocked         confirms the steps above, and hands the frames to the log
+//	commit       durability            waits for the fsync, which concurrent appends share
+//	acknowledge  durability            waits for the mirror or the bucket, as the append asks
+//
+// Every row reaches the log through enqueueLocked. The callers differ only in how they drive the steps:
+//
+//	run          one append; salvage sends such appends, with conditions for salvage.Guard
+//	sharedWrite  many streams of AppendMany, which share one admission, one lock and one fsync
+//	batchPlacer  a Kafka batch, which follows Kafka's rules for retries, and is acknowledged in the background
+//	importJob    records with their own offsets, which are enqueued in turns and have no retries
+//
+// # Locks
+//
+// Only enqueueLocked runs under the append lock, sequencer.mu. There the log assigns seqs, and the
+// index, the producer table and the partition's offsets learn of each frame in the log's order. The locks of those
+// four are taken after it. It is not held while waiting for the catalog, the bucket or the append's fsync.
+//
+// The earlier steps may wait for the catalog and the bucket, so their findings can be outdated by the time the
+// lock is held. Before it writes anything, enqueueLocked confirms those that another append or a delete can
+// change. If one no longer holds, its error names the step from which the append starts again:
+//
+//	errNewPrefix, partitions.ErrReclassify  classify, in run
+//	errRecheck                              deduplicate, in appendOnce
+//	condition.ErrMoved                      enqueue, once the stream's queued frames are written
+//	errPaused                               enqueue, once the delete that paused the stream has ended
+//	partitions.ErrNotLoaded                 enqueue, once the partition's next offset is loaded
+//
+// # Crashes
+//
+// Before the append is enqueued, it has stored no rows. The route step durably marks a shard before its first
+// local acknowledgement, so that a new owner can report rows that were left on this disk.
+//
+// Between enqueue and commit, any prefix of the frames may survive. A producer's rows are one frame, which is
+// written with its name, sequence and digest. So recovery restores the rows and their entry in the producer table
+// together, and a retry finds both or neither. If the disk refuses the write instead, the sequencer takes back
+// the seqs, sequences and offsets of the lost frames before it assigns any more.
+//
+// Between commit and acknowledge, the rows survive a restart, but a takeover may leave them in a quarantine.
+// The sender has no response yet and may retry. A retry that finds its original waits for its own level of
+// acknowledgement, because the original may never have reached it. Salvage recognises rows that were resent.
+//
+// A writer can also stall after its admission, and lose the chain. So the acknowledge step does not rely on that
+// check: a local acknowledgement checks the lease again, and the catalog fences the mirror and the uploads.
+type appendPipeline struct {
+	*shardenv.Env
+	shard appendShard
+	cfg   *Config
+
+	admission  *admission
+	overdue    *overdueGate
+	retries    *retryChecker
+	salvage    *salvage.Guard
+	conditions *condition.Checker
+	pauses     *streamPauses
+	topics     *partitions.Topics
+	partitions *partitions.Shard
+	sequencer  *sequencer
+	durability *durability
+
+	index   *index
+	visible *visibility
+	sealer  *sealing.Sealer
+	mirror  *mirroring.Mirror
+	acks    *ackrecord.Recorder
+}
+
+// appendShard is what the pipeline needs from its shard.
+type appendShard interface {
+	refusal() error
+	confirmOwner(ctx context.Context, stream string) error
+	flush(ctx context.Context) error
+}
+
+// run takes one append from the classify step to its result.
+func (p *appendPipeline) run(ctx context.Context, q *request) (_ Result, err error) {
+	if q.salvage, err = p.salvage.Parse(q.Producer.ID, q.IfLast); err != nil {
 		return Result{}, err
 	}
-	var one [1][]segment.Row // on the stack: nearly every append is one frame
-	frames, size, err := s.admit(one[:0], q)
+	q.IfLast = q.salvage.IfLast
+	for {
+		res, err := p.classifyAndAppend(ctx, *q)
+		if err == nil {
+			return res, nil
+		}
+		classChanged := errors.Is(err, errNewPrefix) || errors.Is(err, partitions.ErrReclassify)
+		if !classChanged {
+			return Result{}, p.confirmRefusal(ctx, q.stream, err)
+		}
+	}
+}
+
+// classifyAndAppend works on a copy, so that another attempt begins with the original request.
+func (p *appendPipeline) classifyAndAppend(ctx context.Context, q request) (Result, error) {
+	if err := p.classify(ctx, &q); err != nil {
+		return Result{}, err
+	}
+	if q.Producer.ID == "" {
+		return p.store(ctx, &q)
+	}
+	return p.appendOnce(ctx, &q)
+}
+
+// appendOnce stores a producer's rows unless another attempt has. It repeats only after it has lost a race
+// with another attempt, or has waited for one that failed.
+func (p *appendPipeline) appendOnce(ctx context.Context, q *request) (Result, error) {
+	for {
+		res, err := p.deduplicateAndStore(ctx, q)
+		if err == nil {
+			return res, nil
+		}
+		q.unstamp()
+		if !errors.Is(err, errRecheck) {
+			return Result{}, err
+		}
+	}
+}
+
+func (p *appendPipeline) deduplicateAndStore(ctx context.Context, q *request) (Result, error) {
+	if err := p.retries.awaitWindow(ctx, q.Producer.ID); err != nil {
+		return Result{}, err
+	}
+	if alias, ok := p.salvage.AliasFor(&q.salvage, q.attempt()); ok {
+		return p.appendAsAlias(ctx, *q, alias)
+	}
+	original, err := p.retries.findOriginal(ctx, q)
 	if err != nil {
 		return Result{}, err
 	}
-	q.awaited = s.waitsBriefly(q, size)
-	first, queued, err := s.enqueueIf(ctx, q, frames, size)
+	if original.Last != 0 {
+		return original, nil
+	}
+	if err := p.retries.admitEntry(q.stream, q.Producer.ID); err != nil {
+		return Result{}, err
+	}
+	return p.store(ctx, q)
+}
+
+// appendAsAlias appends under the producer that all copies of a salvaged append share.
+func (p *appendPipeline) appendAsAlias(ctx context.Context, q request, alias salvage.Producer) (Result, error) {
+	q.Producer, q.Keyed, q.Request = Producer(alias), true, ""
+	res, err := p.appendOnce(ctx, &q)
 	if err != nil {
-		return Result{}, s.partly(ctx, first, frames, queued, err)
+		return Result{}, err
+	}
+	p.salvage.NoteAnswered(&q.salvage, alias)
+	return res, nil
+}
+
+// store takes new rows from the admit step to their result.
+func (p *appendPipeline) store(ctx context.Context, q *request) (Result, error) {
+	if err := p.overdue.admit(ctx, q); err != nil {
+		return Result{}, err
+	}
+	var one [1][]segment.Row // on the stack, because nearly every append is one frame
+	frames, size, err := p.admission.admit(one[:0], q)
+	if err != nil {
+		return Result{}, err
+	}
+	q.awaited = p.waitsBriefly(q, size)
+	queued, err := p.enqueue(ctx, q, frames, size)
+	if err != nil {
+		return Result{}, p.durability.partly(ctx, frames, queued, err)
 	}
 	if q.awaited {
-		defer s.wal.Release()
+		defer p.WAL().Release()
 	}
-	res, err := s.answer(ctx, queued.last, q, first)
-	if err != nil && isDone(queued.last) && queued.last.Err() != nil {
-		err = s.partly(ctx, first, frames, queued, err)
+	res, err := p.answer(ctx, q, &queued)
+	if err != nil && hasFailed(queued.ticket) {
+		return Result{}, p.durability.partly(ctx, frames, queued, err)
 	}
 	return res, err
+}
+
+// answer has the steps commit and acknowledge, unless the second is left to Writer.Confirm.
+func (p *appendPipeline) answer(ctx context.Context, q *request, queued *queuedFrames) (Result, error) {
+	end, err := p.durability.awaitCommit(ctx, queued.ticket, queued.first, queued.last)
+	if err != nil {
+		return Result{}, err
+	}
+	res := resultIn(p.Env, queued.first, queued.last)
+	if q.pending() {
+		res.Pending = true
+		return res, nil
+	}
+	p.durability.noteCaller(q.Ack, end.Segment, len(q.rows))
+	if err := p.acknowledge(ctx, end, queued.last, q.Ack); err != nil {
+		return Result{}, err
+	}
+	return res, nil
 }
 
 // Appends above smallAppendBytes gain more from overlapping with each other than from sharing a sync.
 const smallAppendBytes = 8 << 10
 
-// waitsBriefly reports whether an append is small, and its caller waits only for the disk and the mirror.
-func (s *shardLog) waitsBriefly(q *request, size int64) bool {
-	forUpload := q.pending() || s.waitOf(q.Ack) == sealing.ForUpload
-	hasOwnPace := q.partition != nil || s.cfg.WAL.BatchWindow > 0
+// waitsBriefly reports whether an append is small and has no producer, and its caller waits only for
+// the disk and the mirror.
+func (p *appendPipeline) waitsBriefly(q *request, size int64) bool {
+	if q.Producer.ID != "" {
+		return false
+	}
+	forUpload := p.durability.waitOf(q.Ack) == sealing.ForUpload
+	hasOwnPace := q.partition != nil || p.cfg.WAL.BatchWindow > 0
 	return size <= smallAppendBytes && !forUpload && !hasOwnPace
 }
 
-// answer waits for the last frame of an append and says where its rows are.
-func (s *shardLog) answer(ctx context.Context, last wal.Ticket, q *request, first segment.Seq) (Result, error) {
-	rows := len(q.rows)
-	end, err := s.awaitCommit(ctx, last, first, rows)
-	if err != nil {
-		return Result{}, err
+// acknowledge is the last step for rows that writeRows has queued, and that are durable up to end.
+func (p *appendPipeline) acknowledge(ctx context.Context, end wal.Offset, last segment.Seq, ack Ack) error {
+	if err := p.durability.acknowledge(ctx, end, last, ack); err != nil {
+		return err
 	}
-	res := s.result(first, first+segment.Seq(rows)-1)
-	if q.pending() {
-		res.Pending = true
-		return res, nil
-	}
-	noteCaller(s, q.Ack, end.Segment, rows)
-	if err := s.acknowledge(ctx, end, res.Last, q.Ack); err != nil {
-		return Result{}, err
-	}
-	s.overdue.finished(q.Ack, res.Last)
-	return res, nil
-}
-
-// awaitCommit waits until rows are durable, and returns the end of their last frame.
-func (s *shardLog) awaitCommit(ctx context.Context, last wal.Ticket, first segment.Seq, rows int) (wal.Offset, error) {
-	waiting, committed := s.traced(ctx, Traced{Step: TraceCommit, Rows: rows})
-	end, err := last.Wait(waiting)
-	committed(err)
-	s.settleThrough(first + segment.Seq(rows) - 1)
-	if err != nil {
-		return end, s.notDurable("append: the rows", last, err)
-	}
-	return end, nil
-}
-
-func (s *shardLog) settleThrough(last segment.Seq) {
-	// One of those whose frames one write made durable has them all settled.
-	if !s.index.has(last) && s.index.settle() >= s.cfg.MaxStreams {
-		s.sealer.WantNow()
-	}
-}
-
-func (s *shardLog) result(first, last segment.Seq) Result {
-	return Result{Epoch: s.chain.Epoch, Shard: s.chain.Shard, Term: s.term, First: first, Last: last}
-}
-
-// Token is where one of the rows stands, as a reader is to give it back.
-func (r Result) Token(seq segment.Seq) segment.Token {
-	return segment.Token{Epoch: r.Epoch, Term: r.Term, Seq: seq}
-}
-
-// enqueue numbers the rows and hands them to the committer, in one place and in one
-// order. It returns the tickets also of the frames before one that was refused: frames become
-// durable in order. An idempotent producer's rows are one frame, and errTaken means
-// that its sequence is not the next one.
-func (s *shardLog) enqueue(ctx context.Context, q *request, frames [][]segment.Row, size int64) (first segment.Seq, queued tickets, err error) {
-	q.sumRows()
-	s.acks.Retry(ctx)
-	s.number.Lock()
-	defer s.number.Unlock()
-	if err := ctx.Err(); err != nil {
-		return 0, queued, context.Cause(ctx)
-	}
-	if err := s.unstall(); err != nil {
-		return 0, queued, err
-	}
-	return s.enqueueLocked(ctx, q, frames, size)
-}
-
-// enqueueLocked is the part of enqueue that each append of a sharedWrite needs. The number lock is held.
-func (s *shardLog) enqueueLocked(ctx context.Context, q *request, frames [][]segment.Row, size int64) (first segment.Seq, queued tickets, err error) {
-	p, stream := q.Producer, q.stream
-	var digest *segment.RowsDigest
-	var packed *segment.Packed
-	if q.partition.Produced() {
-		digest, packed = q.partition.Digest, q.partition.Packed
-	} else if q.needsSum() {
-		digest = &segment.RowsDigest{Sum: q.sum, Assigned: q.assigned}
-	}
-	if err := checkPredecessor(s, q); err != nil {
-		return 0, queued, err
-	}
-	if !(requestFinder{s}).requestUnchanged(q.inRequest) {
-		return 0, queued, errTaken
-	}
-	if p.ID != "" && !s.takeSequence(q) {
-		return 0, queued, errTaken
-	}
-	joins := q.inRequest != nil && q.inRequest.joins
-	if joins {
-		entry := &q.inRequest.entry
-		digest, p.ID = entry.nextDigest(p, len(q.rows)), namespace.InRequest(entry.ID, p.ID)
-	}
-	if err := s.aliases.checkOrigin(q); err != nil {
-		return 0, queued, err
-	}
-	if err := s.pauses.check(q); err != nil {
-		return 0, queued, err
-	}
-	if q.tip != nil {
-		if err := s.confirmTip(ctx, stream, q.tip); err != nil {
-			return 0, queued, err
-		}
-	}
-	// All frames of an append or none: only this lock's holder adds to the queue. Of one
-	// frame the log says so itself.
-	if len(frames) > 1 {
-		if waits := s.wal.Unflushed(); waits+size > 2*s.segmentBytes() && waits > 0 {
-			return 0, queued, s.refusedByLog(wal.ErrBackpressure)
-		}
-	}
-	if err := s.setOffsets(q, frames); err != nil {
-		return 0, queued, err
-	}
-	if q.partition.Imported() {
-		return s.queueImported(q.partition)
-	}
-	if q.Ack == AckMirrored {
-		s.mirror.CountAppend(size)
-	}
-	// The mirror's commit overlaps the fsync, unless the caller does not wait for it.
-	mirrors := q.Ack == AckMirrored && !q.pending()
-	var previous segment.Seq
-	for i, rows := range frames {
-		if i > 0 && p.ID != "" { // only a Kafka batch has several; see partitions.CutBatch
-			part := q.partition.Rest[i-1]
-			part.LinkTo(segment.Pos{Epoch: s.chain.Epoch, Seq: previous})
-			p.Sequence, digest = part.Sequence, part.Digest
-		}
-		b := segment.Batch{Stream: stream, Rows: rows, Producer: p.ID, Sequence: p.Sequence, SentBytes: partitions.SentBytes(q.partition, i, rows)}
-		// The end of ctx is not looked at again: between two frames it would be too late.
-		ticket, err := s.wal.AppendWith(context.Background(), &b, wal.AppendOptions{Digest: digest, Packed: packed, Delay: s.writeDelay(q), Copy: mirrors, Awaited: q.awaited})
-		if err != nil {
-			return first, queued, s.refusedInLine(err)
-		}
-		queued.add(ticket)
-		if previous = b.First; i == 0 {
-			first = b.First
-		}
-		s.index.queue(pendingFrame{
-			ticket: ticket, stream: stream, first: b.First, rows: uint32(len(rows)), local: q.Ack.needsOnlyDisk(), bytes: int64(segment.PackedBytes(&b, packed)),
-		})
-		if q.partition != nil {
-			s.partitions.Queued(q.partition, first, b.Last())
-		}
-		if p.ID != "" {
-			change := carriedChange{ticket: ticket, kind: segment.KindBatch, producer: segment.Producer{
-				ID: namespace.Entry(p.ID), Sequence: p.Sequence, First: b.First, Last: b.Last(),
-			}}
-			if digest != nil {
-				change.digest = *digest
-			}
-			if joins {
-				q.inRequest.entry.Producer, q.inRequest.entry.Digest = change.producer, change.digest
-			}
-			s.carried.queue(change)
-			s.aliases.note(p, false)
-		}
-		if i == len(frames)-1 && !q.pending() {
-			s.overdue.stored(q.Ack, ticket, b.Last())
-		}
-	}
-	return first, queued, nil
-}
-
-func isDone(t wal.Ticket) bool {
-	select {
-	case <-t.Done():
-		return true
-	default:
-		return false
-	}
-}
-
-// writeFailed reports whether an error of t.Wait is the write's own. That the ticket is done
-// does not show it: the write may have succeeded just as the wait was cancelled.
-func writeFailed(t wal.Ticket, err error) bool {
-	return isDone(t) && t.Err() != nil && errors.Is(err, t.Err())
-}
-
-// refusedInLine is what the log says to a frame; number is held. A log that stalled
-// says so to whoever comes next, and those whose write failed may all have gone away.
-func (s *shardLog) refusedInLine(err error) error {
-	switch {
-	case errors.Is(err, wal.ErrBackpressure), errors.Is(err, wal.ErrPoisoned), errors.Is(err, wal.ErrClosed):
-	case errors.Is(err, segment.ErrTooLarge), errors.Is(err, segment.ErrInvalid), errors.Is(err, segment.ErrName):
-	default:
-		s.stall(err) // Resume does nothing on a log that did not stall
-	}
-	return s.refusedByLog(err)
-}
-
-// notDurable is what a wait that ended in an error means to its caller.
-func (s *shardLog) notDurable(what string, t wal.Ticket, err error) error {
-	switch {
-	case errors.Is(err, wal.ErrPoisoned):
-		return s.poisoned(err)
-	case !writeFailed(t, err): // only the wait ended
-		return fmt.Errorf("%s may still become durable: %w", what, err)
-	}
-	s.number.Lock()
-	s.stall(err)
-	s.number.Unlock()
-	return s.refusedByLog(err)
-}
-
-// stall begins a pause after a write that was taken back; number is held. All who hear
-// of one failure hear the same error, some of them after the pause.
-func (s *shardLog) stall(err error) {
-	if s.stalled.IsZero() && (s.resumed == nil || !errors.Is(err, s.resumed)) {
-		s.stalled, s.stalledBy = s.now(), err
-	}
-}
-
-// unstall lets appends in again after a write that was taken back (a full disk),
-// a pause after the failure. number is held, so no seq is promised meanwhile.
-func (s *shardLog) unstall() error {
-	if s.shutBy != nil {
-		return s.shutBy
-	}
-	if s.stalled.IsZero() {
-		return nil
-	}
-	if s.now().Sub(s.stalled) < stallPause {
-		return &BackpressureError{
-			Chain: s.chain, Reason: "the disk of " + s.dir + " refused a write", RetryAfter: stallPause, Full: errors.Is(s.stalledBy, wal.ErrFull),
-		}
-	}
-	// What was refused leaves the queues before its seqs, and the sequences of its
-	// producers, are given out again.
-	s.carried.takeBack()
-	s.index.settle()
-	if err := s.wal.Resume(); err != nil {
-		return s.refusedByLog(err)
-	}
-	s.partitions.RollBack(s.wal.State().Next)
-	s.stalled, s.resumed = time.Time{}, s.stalledBy
+	p.overdue.finished(ack, last)
 	return nil
+}
+
+// confirmRefusal returns an append's error once its sender can act on it.
+func (p *appendPipeline) confirmRefusal(ctx context.Context, stream string, err error) error {
+	switch {
+	case errors.Is(err, salvage.ErrResent):
+		return cmp.Or(p.shard.flush(ctx), err)
+	case errors.Is(err, ErrSequence):
+		// Clients take it as final, and a replaced owner has not seen the producer's later appends.
+		return cmp.Or(p.shard.confirmOwner(ctx, stream), err)
+	}
+	return err
+}
+
+// resultIn is the result of rows in a shard's current term.
+func resultIn(env *shardenv.Env, first, last segment.Seq) Result {
+	return Result{Epoch: env.Chain.Epoch, Shard: env.Chain.Shard, Term: env.Term(), First: first, Last: last}
 }

@@ -98,12 +98,12 @@ func (g *appendGroup) run(ctx context.Context) {
 	}
 	// This must follow endAppend, because those appends may wait for a handover, which waits for the group.
 	defer g.alone.Wait()
-	write := newSharedWrite(s, g.ack, len(g.appends))
+	write := newSharedWrite(s.appends, g.ack, len(g.appends))
 	defer write.release()
 	if first := &g.appends[0].Options; first.Request != "" {
 		write.request = first.requestName()
 		// Appends that waited by themselves would each take an entry. They report the error.
-		_ = s.awaitWindow(ctx, first.Producer.ID)
+		_ = s.retries.awaitWindow(ctx, first.Producer.ID)
 	}
 	var left []*StreamAppend
 	for _, a := range g.appends {
@@ -112,9 +112,12 @@ func (g *appendGroup) run(ctx context.Context) {
 		}
 	}
 	g.appendAlone(ctx, left)
-	traced, done := write.trace(ctx)
-	g.appendAlone(ctx, write.commit(traced))
-	done(write.acknowledge(traced))
+	traced, done := ctx, untraced
+	if len(write.members) > 0 {
+		traced, done = s.traced(ctx, write.describe())
+	}
+	g.appendAlone(ctx, write.enqueue(traced))
+	done(write.acknowledge(traced, s.auto))
 }
 
 func (g *appendGroup) appendAlone(ctx context.Context, appends []*StreamAppend) {

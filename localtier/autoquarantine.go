@@ -3,6 +3,7 @@ package localtier
 import (
 	"time"
 
+	"github.com/strandline/strandline/localtier/internal/salvage"
 	"github.com/strandline/strandline/localtier/wal"
 )
 
@@ -39,7 +40,7 @@ func awaitingSalvage(fsys wal.FS, dir string, now time.Time) (rows uint64, _ err
 			}
 			continue
 		}
-		if p, err := readProgress(fsys, q.Dir); err == nil && p.Done && p.Verdict == v.ID {
+		if done, _ := salvage.IsDone(fsys, q.Dir, v.ID); done {
 			continue
 		}
 		if !v.isHeld(now) {

@@ -16,7 +16,7 @@ import (
 // So a SegmentStart that is queued between two frames repeats exactly the frames before
 // it, and a write that was taken back takes its changes back by leaving the queue.
 //
-// Frames are numbered under shardLog.number, and so are the changes here. mu is the
+// Frames are numbered under the append lock, and so are the changes here. mu is the
 // last lock of all: the log asks for a SegmentStart with its own lock held, so nothing is
 // called from under mu that takes another, except the window.
 type carried struct {
@@ -185,7 +185,7 @@ func (ch *carriedChange) apply(cursors map[string]segment.Seq, producers *segmen
 	segment.ApplyConsumer(cursors, ch.kind, ch.consumer)
 }
 
-// queue notes a frame that was handed to the log. Callers hold the number lock, so
+// queue notes a frame that was handed to the log. Callers hold the append lock, so
 // that the order here is the log's.
 func (c *carried) queue(ch carriedChange) {
 	c.mu.Lock()
@@ -209,7 +209,7 @@ func (c *carried) queue(ch carriedChange) {
 
 // settle moves what became durable over, in order, and drops what never will; mu is
 // held. What was refused is dropped before anything is numbered behind it: the log
-// takes nothing until unstall has been by.
+// takes nothing until sequencer.resume has run.
 func (c *carried) settle() {
 	n := c.finished()
 	if n == 0 {
@@ -262,7 +262,7 @@ func (c *carried) unlist(changes []*carriedChange) {
 }
 
 // takeBack forgets what a write that was taken back had carried, and waits until it is
-// known what that is. number is held, so nothing is queued meanwhile; what is under
+// known what that is. The append lock is held, so nothing is queued meanwhile; what is under
 // way ends with one write of the disk.
 func (c *carried) takeBack() {
 	c.mu.Lock()

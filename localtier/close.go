@@ -56,7 +56,7 @@ func (s *shardLog) drain(ctx context.Context) error {
 // close is SIGTERM: seal, publish, absorb, release.
 func (s *shardLog) close(ctx context.Context) error {
 	s.closed.Do(func() {
-		s.shut(ErrClosed)
+		s.sequencer.shut(ErrClosed)
 		p := &s.progress
 		p.mu.Lock()
 		p.closing = true

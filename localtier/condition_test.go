@@ -13,6 +13,7 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/localtier/internal/condition"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -178,7 +179,7 @@ func casAttempt(ctx context.Context, wr *Writer, p Producer, last string) (casRe
 	res, err := wr.AppendWith(ctx, "s", []segment.Row{{Payload: []byte("x")}}, AppendOptions{Ack: AckShared, Producer: p, IfLast: last})
 	var failed *ConditionError
 	if errors.As(err, &failed) {
-		tok, err := parseIfLast(failed.Current)
+		tok, err := condition.Parse(failed.Current)
 		return casResult{end: tok.Pos()}, err
 	}
 	return casResult{won: true, end: res.Token(res.Last).Pos()}, err
@@ -188,7 +189,7 @@ var casModel = porcupine.Model{
 	Init: func() any { return segment.Pos{} },
 	Step: func(state, input, output any) (bool, any) {
 		end, last, got := state.(segment.Pos), input.(string), output.(casResult)
-		if last == "" || last == end.String() || last == noRows && end == (segment.Pos{}) {
+		if last == "" || last == end.String() || last == condition.NoRows && end == (segment.Pos{}) {
 			return got.won && end.Less(got.end), got.end
 		}
 		return !got.won && got.end == end, end
@@ -215,7 +216,7 @@ func TestConditionalAppendsAreLinearizable(t *testing.T) {
 	work := make(chan int)
 	for range clients {
 		running.Go(func() {
-			last := noRows
+			last := condition.NoRows
 			for n := range work {
 				if n%7 == 6 {
 					last = ""
@@ -265,9 +266,9 @@ func FuzzParseIfLast(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		tok, err := parseIfLast(text)
-		forms := []string{noRows, tok.String(), tok.Pos().String(), fmt.Sprint(uint64(tok.Seq))}
-		if err == nil && (!slices.Contains(forms, text) || (tok.Seq == 0) != (text == noRows)) {
+		tok, err := condition.Parse(text)
+		forms := []string{condition.NoRows, tok.String(), tok.Pos().String(), fmt.Sprint(uint64(tok.Seq))}
+		if err == nil && (!slices.Contains(forms, text) || (tok.Seq == 0) != (text == condition.NoRows)) {
 			t.Errorf("%q was read as %s", text, tok)
 		}
 	})

@@ -21,25 +21,6 @@ const uploadedBacklog = 2 << 20
 // pending reports whether the append's acknowledgement is left to Confirm.
 func (o *AppendOptions) pending() bool { return o.ConfirmLater && o.Ack != AckLocal }
 
-// checkPredecessor refuses to continue a producer that the shard does not know. Its earlier appends may
-// have been dropped unconfirmed, and their sender must be able to resend them in order.
-func checkPredecessor(s *shardLog, q *request) error {
-	if !q.ConfirmLater || q.Producer.Sequence <= 1 {
-		return nil
-	}
-	if _, known, _ := s.carried.producer(q.Producer.ID); known {
-		return nil
-	}
-	return &SequenceError{Chain: s.chain, Producer: q.Producer.ID, Sequence: q.Producer.Sequence, Expect: 1}
-}
-
-// noteCaller tells the sealer of a native request whose acknowledgement is about to be awaited.
-func noteCaller(s *shardLog, ack Ack, id segment.ID, rows int) {
-	if s.waitOf(ack) == sealing.ForUpload {
-		s.sealer.CallerWaits(id, rows)
-	}
-}
-
 // Confirm waits until a shard's rows through last, which were appended in a term, are as durable as ack
 // asks, and at least mirrored.
 //
@@ -61,11 +42,11 @@ func (w *Writer) Confirm(ctx context.Context, shard segment.Shard, term segment.
 		return false, cmp.Or(s.confirmOwner(ctx, ""), unknown)
 	}
 	last = min(last, durable)
-	id := s.segmentOf(segment.Producer{First: last, Last: last})
-	mirrors := current && s.waitOf(raiseAck(ack, AckMirrored)) == sealing.ForMirror
+	id := s.durability.segmentOf(last, last)
+	mirrors := current && s.durability.waitOf(raiseAck(ack, AckMirrored)) == sealing.ForMirror
 	if mirrors && s.mirror.Backlog() < uploadedBacklog {
 		return true, s.mirror.Wait(ctx, id, last)
 	}
 	s.sealer.Hurry(id)
-	return current, s.acknowledge(ctx, wal.Offset{Segment: id}, last, AckShared)
+	return current, s.durability.acknowledge(ctx, wal.Offset{Segment: id}, last, AckShared)
 }

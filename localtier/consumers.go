@@ -67,7 +67,7 @@ func (w *Writer) Ack(ctx context.Context, shard segment.Shard, name string, seq 
 	if err != nil {
 		return ConsumerStatus{}, err
 	}
-	if err := s.meetMinimumAck(ctx, segment.Consumer{Name: name, Cursor: k.Cursor}, s.carried.ackedAt(name)); err != nil {
+	if err := s.durability.meetMinimumAck(ctx, segment.Consumer{Name: name, Cursor: k.Cursor}, s.carried.ackedAt(name)); err != nil {
 		return ConsumerStatus{}, err
 	}
 	return k, nil
@@ -90,7 +90,7 @@ func (w *Writer) RemoveConsumer(ctx context.Context, shard segment.Shard, name s
 	if err != nil && !errors.Is(err, ErrNoConsumer) { // after a failed attempt, a client takes that for success
 		return err
 	}
-	return cmp.Or(s.meetMinimumAck(ctx, segment.Consumer{Name: name}, wal.Offset{Segment: s.carried.lastRemoval(name)}), err)
+	return cmp.Or(s.durability.meetMinimumAck(ctx, segment.Consumer{Name: name}, wal.Offset{Segment: s.carried.lastRemoval(name)}), err)
 }
 
 // Consumers lists the shard's consumers by name, as they are durable.
@@ -124,7 +124,7 @@ func (s *shardLog) noConsumer(name string) error {
 // consumerRequest is what a caller wants of a consumer.
 type consumerRequest struct {
 	name string
-	// decide says which frame it takes, as of what is queued; number is held.
+	// decide says which frame it takes, as of what is queued. The append lock is held.
 	decide func(cursor segment.Seq, stands bool) (change, error)
 	making bool // it may make a consumer: the cursors lock is taken
 }
@@ -181,17 +181,17 @@ func (s *shardLog) changeConsumer(ctx context.Context, r consumerRequest) (Consu
 			end, err := got.ticket.Wait(ctx)
 			wakeup.Yield(ctx)
 			switch {
-			case err != nil && !got.mine && writeFailed(got.ticket, err) && !errors.Is(err, wal.ErrPoisoned):
+			case err != nil && !got.mine && takenBack(got.ticket, err):
 				continue // what the answer rests on was taken back
 			case err != nil:
-				return ConsumerStatus{}, s.notDurable(fmt.Sprintf("consumer %q: the change", r.name), got.ticket, err)
+				return ConsumerStatus{}, s.sequencer.waitFailed(fmt.Sprintf("consumer %q: the change", r.name), got.ticket, err)
 			}
-			if err := s.acknowledge(ctx, end, 0, AckLocal); err != nil {
+			if err := s.durability.acknowledge(ctx, end, 0, AckLocal); err != nil {
 				return ConsumerStatus{}, err
 			}
 		}
 		if errors.Is(got.refused, errRemovalPending) {
-			if err := s.waitShared(ctx, s.carried.lastRemoval(r.name)); err != nil {
+			if err := s.durability.waitShared(ctx, s.carried.lastRemoval(r.name)); err != nil {
 				return ConsumerStatus{}, fmt.Errorf("consumer %q was not created, because earlier changes are not published yet; repeat the request: %w", r.name, err)
 			}
 			continue
@@ -236,14 +236,10 @@ func (s *shardLog) numberConsumer(ctx context.Context, r consumerRequest) (numbe
 		}
 		defer s.unlockCursors()
 	}
-	s.number.Lock()
-	defer s.number.Unlock()
-	if err := ctx.Err(); err != nil {
-		return numbered{}, context.Cause(ctx)
-	}
-	if err := s.unstall(); err != nil {
+	if err := s.sequencer.lock(ctx); err != nil {
 		return numbered{}, err
 	}
+	defer s.sequencer.unlock()
 	cursor, stands, pending := s.carried.consumer(r.name)
 	do, err := r.decide(cursor, stands)
 	if err != nil || do.kind == 0 {
@@ -256,7 +252,7 @@ func (s *shardLog) numberConsumer(ctx context.Context, r consumerRequest) (numbe
 	c := segment.Consumer{Name: r.name, Cursor: do.cursor}
 	t, err := s.wal.AppendConsumer(context.WithoutCancel(ctx), do.kind, c)
 	if err != nil {
-		return numbered{}, s.refusedInLine(err)
+		return numbered{}, s.sequencer.frameRefused(err)
 	}
 	s.carried.queue(carriedChange{ticket: t, kind: do.kind, consumer: c})
 	if do.kind == segment.KindConsumerRemove {

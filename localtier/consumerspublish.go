@@ -18,7 +18,7 @@ import (
 func (s *shardLog) confirmConsumer(ctx context.Context, k ConsumerStatus) (ConsumerStatus, error) {
 	created := s.carried.unconfirmedIn(k.Name)
 	if created != 0 {
-		if err := s.waitShared(ctx, created); err != nil {
+		if err := s.durability.waitShared(ctx, created); err != nil {
 			return ConsumerStatus{}, fmt.Errorf("consumer %q is not published yet, so retention does not wait for it; repeat the request: %w", k.Name, err)
 		}
 		// If the lease expired meanwhile, an auditor may have raised the watermark past it.
@@ -35,17 +35,17 @@ func (s *shardLog) confirmConsumer(ctx context.Context, k ConsumerStatus) (Consu
 
 // meetMinimumAck waits until a consumer's change survives a takeover, if the deployment has a minimum
 // acknowledgement. end is that of its frame, or has only a segment at or after the frame's.
-func (s *shardLog) meetMinimumAck(ctx context.Context, k segment.Consumer, end wal.Offset) error {
-	if s.witness.MinAck() == "" {
+func (d *durability) meetMinimumAck(ctx context.Context, k segment.Consumer, end wal.Offset) error {
+	if d.Witness.MinAck() == "" {
 		return nil
 	}
 	var err error
-	level := raiseAck(AckLocal, Ack(s.witness.MinAck()))
-	if end.Byte > 0 && s.waitOf(level) == sealing.ForMirror {
-		err = mirrorCursor(ctx, s, k, end)
+	level := raiseAck(AckLocal, Ack(d.Witness.MinAck()))
+	if end.Byte > 0 && d.waitOf(level) == sealing.ForMirror {
+		err = d.mirrorCursor(ctx, k, end)
 	} else {
-		noteCaller(s, level, end.Segment, 1)
-		err = s.waitShared(ctx, end.Segment)
+		d.noteCaller(level, end.Segment, 1)
+		err = d.waitShared(ctx, end.Segment)
 	}
 	if err != nil {
 		return fmt.Errorf("the change of consumer %q is only on the writer's disk, so a failover could undo it; repeat the request: %w", k.Name, err)
@@ -56,19 +56,19 @@ func (s *shardLog) meetMinimumAck(ctx context.Context, k segment.Consumer, end w
 // mirrorCursor gives the catalog an acknowledgement whose frame ends at end, without an upload of its own.
 // A takeover publishes only those mirrored segments that have rows. In any other, the acknowledged row
 // precedes the segment, so the cursor can move in the chain's row, from which every new owner takes it.
-func mirrorCursor(ctx context.Context, s *shardLog, k segment.Consumer, end wal.Offset) error {
-	st := s.wal.State()
+func (d *durability) mirrorCursor(ctx context.Context, k segment.Consumer, end wal.Offset) error {
+	st := d.WAL().State()
 	if sealed := !st.Open || st.Segment != end.Segment; sealed {
-		return s.waitShared(ctx, end.Segment)
+		return d.waitShared(ctx, end.Segment)
 	}
 	if hasRows := st.DurableNext > st.Start.Base; hasRows {
-		return s.mirror.WaitFrame(ctx, end, st.Start.Base)
+		return d.mirror.WaitFrame(ctx, end, st.Start.Base)
 	}
-	if err := s.waitShared(ctx, s.segmentOf(segment.Producer{First: k.Cursor, Last: k.Cursor})); err != nil {
+	if err := d.waitShared(ctx, d.segmentOf(k.Cursor, k.Cursor)); err != nil {
 		return err
 	}
-	if err := s.mirrorTable.AckConsumer(ctx, s.chain, s.term, k); err != nil {
-		return s.waitShared(ctx, end.Segment) // the upload succeeds too, or reports the cause
+	if err := d.MirrorTable.AckConsumer(ctx, d.Chain, d.Term(), k); err != nil {
+		return d.waitShared(ctx, end.Segment) // the upload succeeds too, or reports the cause
 	}
 	return nil
 }

@@ -26,14 +26,15 @@
 //	           began), acquire.go and fence.go (an empty one), carriedslot.go (what a lost
 //	           directory carried), reconcile.go (set aside), judge.go (what of it the
 //	           chain has); unchecked.go resumes while the bucket is unreachable
-//	append     writer.go routes, admit.go refuses, append.go numbers and queues (pending.go),
-//	           partly.go says what of a refused append is durable,
-//	           condition.go checks IfLast, ancestors.go finds retries from earlier epochs,
-//	           producers.go answers retries, ack.go answers; internal/sealing seals early for
-//	           those who wait
+//	append     append.go explains the pipeline, and has its first steps; retries.go and
+//	           internal/originals answer retries; admit.go and refusal.go refuse; condition.go
+//	           and internal/condition check IfLast; enqueue.go writes, under the lock of
+//	           sequencer.go; ack.go waits for durability, and partly.go reports a partial
+//	           append; sharedwrite.go does all this for many streams; internal/sealing seals
+//	           early for those who wait
 //	topics     internal/kafka/stored/partitions has Kafka's rules; partitions.go applies them to an
-//	           append, and partitionlog.go is their access to a shard; topiclog.go, produce.go
-//	           and produceparts.go route, queue and acknowledge for the Kafka listener
+//	           append, and partitionlog.go is their access to a shard; topiclog.go routes for the
+//	           Kafka listener; produce.go and import.go take its batches through the pipeline
 //	mirror     internal/mirroring sends and waits; mirror.go connects it to the writer;
 //	           mirrorreplay.go is the new owner's part
 //	publish    publisher.go is the loop; parcel.go the bundle and its create-once PUT
@@ -49,8 +50,7 @@
 //	           consumerspublish.go publishes a new consumer before it is used;
 //	           carried.go is what every SegmentStart repeats of them and of producers
 //	aside      quarantine.go lists, quarantineremove.go gives up, quarantineroom.go weighs,
-//	           salvage.go appends again, except what salvagefilter.go finds deleted;
-//	           salvagetopics.go has its rules for Kafka topics;
+//	           salvage.go and internal/salvage append again what was not deleted since;
 //	           internal/marks lets a new owner report rows that may be left on the old disk
 //	assign     auto.go joins and leaves the automatic writers; autoloop.go and autojobs.go act
 //	           on internal/assign; automove.go takes and hands over; autoclaim.go records

@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -29,7 +30,7 @@ var (
 	// ErrTooLarge: a row that no frame can hold. Nothing was written.
 	ErrTooLarge = errors.New("row too large")
 	// ErrInvalid: a request that cannot be right. Nothing was written.
-	ErrInvalid = errors.New("invalid request")
+	ErrInvalid = shardenv.ErrInvalid
 	// ErrFenced: the chain belongs to another owner by now. Appends and local reads
 	// stop; the local segments stay.
 	ErrFenced = errors.New("fenced")

@@ -171,7 +171,7 @@ func (s *shardLog) evict(ctx context.Context, row *catalog.ChainRow, deletedEnd 
 			last = seg.ID
 		}
 	}
-	if err := saveKeptCopies(ctx, s, last); err != nil {
+	if err := s.keptCopies.save(ctx, last); err != nil {
 		return false, err
 	}
 	s.catchUpCheckpoint(ctx)
@@ -214,34 +214,15 @@ func (s *shardLog) roll(ctx context.Context, id segment.ID) (rolled bool, err er
 	if s.wal.State().Segment != id || s.isStopped() {
 		return false, nil
 	}
-	ticket, queued, err := s.queueRoll(id)
+	ticket, queued, err := s.sequencer.queueSegment(id, s.startAfter)
 	if !queued {
 		return false, err
 	}
 	if _, err := ticket.Wait(context.WithoutCancel(ctx)); err != nil {
-		return false, s.notDurable("the new segment", ticket, err)
+		return false, s.sequencer.waitFailed("the new segment", ticket, err)
 	}
 	return true, nil
 }
 
 // isStopped reports whether the shard accepts no more writes. The cause was logged when it stopped.
 func (s *shardLog) isStopped() bool { return s.stoppedBy() != nil }
-
-func (s *shardLog) queueRoll(id segment.ID) (ticket wal.Ticket, queued bool, err error) {
-	s.number.Lock()
-	defer s.number.Unlock()
-	if s.shutBy != nil {
-		return ticket, false, nil
-	}
-	if err := s.unstall(); err != nil {
-		return ticket, false, err
-	}
-	st := s.wal.State()
-	if st.Segment != id {
-		return ticket, false, nil // an append opened one
-	}
-	if ticket, err = s.wal.QueueSegment(s.startAfter(st)); err != nil {
-		s.stall(err)
-	}
-	return ticket, err == nil, err
-}

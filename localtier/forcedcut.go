@@ -8,10 +8,12 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/stranded"
+	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -51,21 +53,29 @@ func parseContact(b []byte) contactNote {
 	return contactNote{}
 }
 
-// cutForcedDeletes stores which of the directory's rows precede each pending delete of the chain. Call it
+// forcedDeletes completes the forced deletes of a chain that its new owner finds pending.
+type forcedDeletes struct {
+	*shardenv.Env
+	seen          catalog.ChainRow // before the chain was taken
+	ackAfterLease bool
+	flush         func(context.Context) error
+}
+
+// cut stores which of the directory's rows precede each pending delete of the chain. Call it
 // before a new owner's first upload, so that a successor can trim that upload without this disk.
-func cutForcedDeletes(ctx context.Context, s *shardLog) (pending bool, _ error) {
+func (d *forcedDeletes) cut(ctx context.Context) (pending bool, _ error) {
 	err := statetable.Retry(ctx, func() error {
-		all, err := stranded.ListForced(ctx, s.catalog)
+		all, err := stranded.ListForced(ctx, d.Catalog)
 		if err != nil {
 			return err
 		}
 		for i := range all {
 			f := &all[i]
-			if f.Chain() != s.chain || f.Term > s.term || f.State != stranded.Committed {
+			if f.Chain() != d.Chain || f.Term > d.Term() || f.State != stranded.Committed {
 				continue
 			}
 			pending = true
-			if err := storeCut(ctx, s, f); err != nil {
+			if err := d.storeCut(ctx, f); err != nil {
 				return err
 			}
 		}
@@ -74,37 +84,37 @@ func cutForcedDeletes(ctx context.Context, s *shardLog) (pending bool, _ error) 
 	return pending, err
 }
 
-func storeCut(ctx context.Context, s *shardLog, f *stranded.Forced) error {
+func (d *forcedDeletes) storeCut(ctx context.Context, f *stranded.Forced) error {
 	if f.Cut != nil {
 		return nil
 	}
 	// A restored catalog can have a record that this shard has completed since.
-	if err := s.witness.Recheck(ctx); err != nil {
+	if err := d.Witness.Recheck(ctx); err != nil {
 		return err
 	}
-	note, err := readContact(s.fs(), s.dir)
+	note, err := readContact(d.FS, d.Dir)
 	if err != nil {
 		return err
 	}
-	f.Cut = &stranded.DeleteBound{Term: f.Term, Before: s.wal.State().DurableNext}
-	ownedTerm := s.seen.Owner == s.owner && s.seen.Term == f.Term
-	afterLastLease := ownedTerm && !f.LeaseEnd.IsZero() && s.seen.LeaseEnd.Equal(f.LeaseEnd)
-	acksAfterLease := s.cfg.AckAfterLease || note.AfterLease
+	f.Cut = &stranded.DeleteBound{Term: f.Term, Before: d.WAL().State().DurableNext}
+	ownedTerm := d.seen.Owner == d.Owner() && d.seen.Term == f.Term
+	afterLastLease := ownedTerm && !f.LeaseEnd.IsZero() && d.seen.LeaseEnd.Equal(f.LeaseEnd)
+	acksAfterLease := d.ackAfterLease || note.AfterLease
 	if mayHaveLaterRows := !afterLastLease || acksAfterLease; mayHaveLaterRows {
 		f.Cut.Term = min(f.Term, note.Term)
 		if note.LostAt != 0 {
 			f.Cut.Before = min(f.Cut.Before, note.LostAt)
 		}
 	}
-	return f.Store(ctx, s.catalog)
+	return f.Store(ctx, d.Catalog)
 }
 
-// applyForcedDeletes publishes the shard's inherited rows and trims the deleted ones, before any client can read them here.
-func applyForcedDeletes(ctx context.Context, s *shardLog) error {
+// apply publishes the shard's inherited rows and trims the deleted ones, before any client can read them here.
+func (d *forcedDeletes) apply(ctx context.Context) error {
 	return latency.Within(ctx, forcedTimeout, func(ctx context.Context) error {
-		if err := s.flush(ctx); err != nil {
+		if err := d.flush(ctx); err != nil {
 			return err
 		}
-		return formatlevel.ApplyForcedDeletes(ctx, s.catalog, s.witness, &formatlevel.Owner{Chain: s.chain, Term: s.term})
+		return formatlevel.ApplyForcedDeletes(ctx, d.Catalog, d.Witness, &formatlevel.Owner{Chain: d.Chain, Term: d.Term()})
 	})
 }

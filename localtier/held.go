@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/internal/recovery/stranded"
+	"github.com/strandline/strandline/localtier/internal/salvage"
 	"github.com/strandline/strandline/localtier/wal"
 )
 
@@ -92,7 +93,7 @@ func (j *quarantineJudge) reviewLocked(ctx context.Context, q Quarantine) (expir
 	if err != nil {
 		return false, err
 	}
-	progress, err := readProgress(j.FS, q.Dir)
+	salvaged, err := salvage.IsDone(j.FS, q.Dir, v.ID)
 	if err != nil {
 		return false, err
 	}
@@ -100,7 +101,6 @@ func (j *quarantineJudge) reviewLocked(ctx context.Context, q Quarantine) (expir
 	if err != nil {
 		return false, err
 	}
-	salvaged := progress.Done && progress.Verdict == v.ID
 	mayBeAcknowledged := rule.LossFoundSince(v.Hold.Server) || row.Rebuilt() // a rebuild drops the evidence
 	if mayBeAcknowledged && !salvaged {
 		return false, j.keepForSalvage(ctx, q, v)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/recovery/stranded"
+	"github.com/strandline/strandline/localtier/internal/salvage"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -21,29 +22,11 @@ import (
 // No operator is told of held rows, so their writer applies deletes and purges to them. It replaces
 // their content with zeros. The frames keep their places, because salvage numbers its appends by them.
 
-// erasedRows has the last erased seq of each stream, by stranded.Hash of its name.
-type erasedRows map[string]segment.Seq
-
-func (e erasedRows) has(b *segment.Batch) bool {
-	return len(e) > 0 && b.Last() <= e[stranded.Hash(b.Stream)]
-}
-
-// covered returns, in order, the streams whose skipped rows are all erased.
-func (e erasedRows) covered(skipped skippedRows) (streams []string) {
-	for stream, span := range skipped {
-		if span.Last <= e[stranded.Hash(stream)] {
-			streams = append(streams, stream)
-		}
-	}
-	slices.Sort(streams)
-	return streams
-}
-
 // eraseDeleted erases a held directory's deleted rows, and its copies of rows that are in the log.
 // The caller holds the directory's lock.
 func (j *quarantineJudge) eraseDeleted(ctx context.Context, q Quarantine, v *verdict) error {
 	if v.Erased == nil {
-		v.Erased = erasedRows{}
+		v.Erased = salvage.Erased{}
 	}
 	e := eraser{fs: j.FS, cat: j.Catalog, q: q, verdict: v, deletes: map[string]streamDeletes{}}
 	failures := e.removeRemnants()
@@ -106,7 +89,7 @@ func (e *eraser) erase(ctx context.Context, l leftOver) error {
 
 func (e *eraser) unwanted(l leftOver, b *segment.Batch) bool {
 	published := b.Last() < l.Base
-	return published || e.verdict.Erased.has(b)
+	return published || e.verdict.Erased.Has(b)
 }
 
 func hasContent(r segment.Row) bool {
@@ -122,7 +105,7 @@ func (e *eraser) noteIfDeleted(ctx context.Context, l leftOver, b *segment.Batch
 	d, known := e.deletes[b.Stream]
 	if !known {
 		var err error
-		if d.stream, d.deleted, err = recordedDeletes(ctx, e.cat, b.Stream); err != nil {
+		if d.stream, d.deleted, err = salvage.RecordedDeletes(ctx, e.cat, b.Stream); err != nil {
 			return err
 		}
 		e.deletes[b.Stream] = d

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -14,32 +15,82 @@ import (
 // importTurnBytes is about how much of an import is queued before other appends get the append lock.
 const importTurnBytes = 256 << 10
 
-// importJob queues the frames of one topic.Imported. Each turn compares offsets again, so whatever
-// happens between turns, the partition gets a prefix of the frames.
+func (l topicLog) Import(ctx context.Context, stream string, in topic.Imported) (_ topic.Pending, err error) {
+	if err := l.check(ctx, stream); err != nil {
+		return nil, err
+	}
+	s, err := l.w.beginAppend(ctx, stream, AckShared)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = s.auto.endAppend(ctx, AckShared, err) }()
+	job := &importJob{pipeline: s.appends, stream: stream, closed: in.Closed}
+	wait, err := job.place(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	return startPending(ctx, placement{offset: in.From, time: topic.NoTimestamp, wait: wait}), nil
+}
+
+// importJob takes one topic.Imported through the appendPipeline. It queues the frames in turns. Each turn compares
+// offsets again, so whatever happens between turns, the partition gets a prefix of the frames.
 type importJob struct {
-	s      *shardLog
-	stream string
-	closed *atomic.Bool
-	frames []partitions.ImportFrame // not queued yet
-	sizes  []int64                  // of each of them
+	pipeline *appendPipeline
+	stream   string
+	closed   *atomic.Bool
+	frames   []partitions.ImportFrame // not queued yet
+	sizes    []int64                  // of each of them
 
 	ticket wal.Ticket // of the last queued frame
 	last   segment.Seq
 }
 
-// run waits out backpressure, because a refusal would also fail the spans that are pipelined after this one.
-func (j *importJob) run(ctx context.Context) error {
-	err := j.measure()
-	for err == nil && len(j.frames) > 0 {
-		if err = j.turn(ctx); errors.Is(err, ErrBackpressure) && pause(ctx, retryFlush) {
-			err = nil
-		}
+// place queues a barrier, a start or frames, and returns the wait for its acknowledgement.
+func (j *importJob) place(ctx context.Context, in topic.Imported) (wait func(context.Context) error, err error) {
+	if j.frames, err = partitions.CutImport(j.stream, in); err != nil {
+		return nil, asInvalid(err)
 	}
-	if err == nil || j.ticket == (wal.Ticket{}) {
+	shard := j.pipeline.partitions
+	if in.From == in.To {
+		barrier := partitions.NewImport(j.stream, in.From, nil, j.closed)
+		return func(ctx context.Context) error { return shard.AwaitBarrier(ctx, barrier) }, j.enqueue(ctx, barrier, 0)
+	}
+	if in.Trimmed {
+		start := partitions.NewStart(j.stream, in)
+		if err := j.enqueue(ctx, start, 0); err != nil {
+			return nil, err
+		}
+		return shard.SaveStart(ctx, start), nil
+	}
+	err = j.enqueueAll(ctx)
+	j.frames = nil // the wait must not keep the records in memory
+	return j.wait, err
+}
+
+// enqueueAll waits out backpressure, because a refusal would also fail the spans that are pipelined after this one.
+func (j *importJob) enqueueAll(ctx context.Context) error {
+	if err := j.measure(); err != nil {
 		return err
 	}
-	// The importer continues at the partition's end, which includes these frames only once they are published.
-	j.s.sealer.Want(j.s.wal.State().Segment)
+	for len(j.frames) > 0 {
+		err := j.turn(ctx)
+		if errors.Is(err, ErrBackpressure) && pause(ctx, retryFlush) {
+			continue
+		}
+		if err != nil {
+			return j.abandon(err)
+		}
+	}
+	return nil
+}
+
+// abandon returns the error of a job that cannot queue its other frames.
+func (j *importJob) abandon(err error) error {
+	if j.ticket == (wal.Ticket{}) {
+		return err
+	}
+	// The importer continues at the partition's end, which includes the queued frames only once they are published.
+	j.pipeline.sealer.Want(j.pipeline.WAL().State().Segment)
 	return uncertain(err)
 }
 
@@ -60,20 +111,29 @@ func (j *importJob) measure() error {
 	return nil
 }
 
+// turn queues the next frames, and at least one.
 func (j *importJob) turn(ctx context.Context) error {
+	limit := j.pipeline.cfg.MaxUnpublished
 	n, size := 1, j.sizes[0]
-	for ; n < len(j.frames) && size+j.sizes[n] <= min(importTurnBytes, j.s.cfg.MaxUnpublished); n++ {
+	for ; n < len(j.frames) && size+j.sizes[n] <= min(importTurnBytes, limit); n++ {
 		size += j.sizes[n]
 	}
-	if size > j.s.cfg.MaxUnpublished {
-		return fmt.Errorf("%w: the batch at offset %d of stream %q takes %d bytes, and this writer can queue %d; raise its limit on unpublished bytes",
-			ErrTooLarge, j.frames[0].From, j.stream, size, j.s.cfg.MaxUnpublished)
-	}
 	from := j.frames[0].From
-	first, queued, err := j.s.enqueueImport(ctx, partitions.NewImport(j.stream, from, j.frames[:n], j.closed), size)
-	if queued.last != (wal.Ticket{}) {
-		n = len(queued.earlier) + 1
-		j.ticket, j.last = queued.last, first+segment.Seq(j.frames[n-1].To-from)-1
+	if size > limit {
+		return fmt.Errorf("%w: the batch at offset %d of stream %q takes %d bytes, and this writer can queue %d; raise its limit on unpublished bytes",
+			ErrTooLarge, from, j.stream, size, limit)
+	}
+	return j.enqueue(ctx, partitions.NewImport(j.stream, from, j.frames[:n], j.closed), size)
+}
+
+// enqueue has the steps admit and enqueue, and advances the job past the frames that the log has accepted.
+func (j *importJob) enqueue(ctx context.Context, a *partitions.Append, size int64) error {
+	if err := j.pipeline.admission.admitBytes(size); err != nil {
+		return err
+	}
+	queued, err := j.pipeline.enqueue(ctx, partRequest(a, AckShared), nil, size)
+	if n := queued.count(); n > 0 {
+		j.ticket, j.last = queued.ticket, queued.last
 		j.frames, j.sizes = j.frames[n:], j.sizes[n:]
 	}
 	return err
@@ -81,54 +141,9 @@ func (j *importJob) turn(ctx context.Context) error {
 
 // wait returns once the queued frames are in the bucket.
 func (j *importJob) wait(ctx context.Context) error {
-	end, err := j.s.awaitDurable(context.WithoutCancel(ctx), j.ticket, j.last)
-	if err == nil {
-		err = j.s.acknowledge(ctx, end, j.last, AckShared)
-	}
-	return uncertain(err)
-}
-
-// enqueueImport admits an imported append, and takes it through the checks of every other.
-func (s *shardLog) enqueueImport(ctx context.Context, a *partitions.Append, size int64) (first segment.Seq, queued tickets, err error) {
-	if err = s.refusal(); err == nil && size > 0 {
-		err = s.pressure(s.now(), size)
-	}
+	end, err := j.pipeline.durability.awaitDetached(ctx, j.ticket, j.last)
 	if err != nil {
-		return 0, queued, err
+		return uncertain(err)
 	}
-	return s.enqueueIf(ctx, partRequest(a, AckShared), nil, size)
-}
-
-// queueImported is the end of enqueue for an import. The number lock is held.
-func (s *shardLog) queueImported(a *partitions.Append) (first segment.Seq, queued tickets, _ error) {
-	first = s.wal.State().Next
-	for i := range a.Import.Frames {
-		f := &a.Import.Frames[i]
-		frame, err := s.writeImported(a.Stream, f)
-		if err != nil {
-			return first, queued, s.refusedInLine(err)
-		}
-		queued.add(frame.ticket)
-		s.index.queue(frame)
-		s.partitions.Queued(a, first, frame.first+segment.Seq(f.To-f.From)-1)
-	}
-	return first, queued, nil
-}
-
-func (s *shardLog) writeImported(stream string, f *partitions.ImportFrame) (pendingFrame, error) {
-	if len(f.Rows) == 0 {
-		h := segment.Hole{Stream: stream, Offset: f.From, Rows: uint64(f.To - f.From), Time: f.Time}
-		ticket, err := s.wal.AppendHole(context.Background(), &h, 0)
-		if errors.Is(err, segment.ErrTooLarge) {
-			err = fmt.Errorf("%w: %w", ErrInvalid, err)
-		}
-		return pendingHole(ticket, &h), err
-	}
-	b := segment.Batch{Stream: stream, Rows: f.Rows, Producer: partitions.ImportProducer, SentBytes: f.SentBytes}
-	ticket, err := s.wal.AppendWith(context.Background(), &b, wal.AppendOptions{Packed: f.Packed})
-	if err != nil {
-		return pendingFrame{}, err
-	}
-	s.carried.queue(carriedChange{ticket: ticket, kind: segment.KindBatch, producer: segment.Producer{ID: b.Producer, First: b.First, Last: b.Last()}})
-	return pendingFrame{ticket: ticket, stream: stream, first: b.First, rows: uint32(len(b.Rows)), bytes: int64(segment.PackedBytes(&b, f.Packed))}, nil
+	return uncertain(j.pipeline.durability.acknowledge(ctx, end, j.last, AckShared))
 }

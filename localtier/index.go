@@ -125,7 +125,7 @@ func (x *index) setEnd(end segment.Seq) {
 // taken back lie behind the end until they are given out again.
 func (x *index) has(seq segment.Seq) bool { return seq < segment.Seq(x.settled.Load()) }
 
-// queue notes a frame that was handed to the log. Callers hold the number lock, so
+// queue notes a frame that was handed to the log. Callers hold the append lock, so
 // that the order here is the log's; mu is not taken, so that nobody who appends waits for
 // somebody who reads or settles.
 func (x *index) queue(f pendingFrame) { x.pending.push(f) }

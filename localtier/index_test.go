@@ -71,13 +71,13 @@ func TestPendingKeepsNothing(t *testing.T) {
 	a := w.open("a")
 	s := a.shards[0]
 	rows := []segment.Row{{Payload: []byte("row"), Time: 1}}
-	_, first, err := s.enqueue(t.Context(), &request{stream: "s"}, [][]segment.Row{rows}, 100)
+	first, err := s.appends.enqueue(t.Context(), &request{stream: "s"}, [][]segment.Row{rows}, 100)
 	if err != nil {
 		t.Fatal(err)
 	}
 	last := first
 	for range 3 * keptPending {
-		if _, last, err = s.enqueue(t.Context(), &request{stream: "s"}, [][]segment.Row{rows}, 100); err != nil {
+		if last, err = s.appends.enqueue(t.Context(), &request{stream: "s"}, [][]segment.Row{rows}, 100); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -85,7 +85,7 @@ func TestPendingKeepsNothing(t *testing.T) {
 	if q.n == 0 || len(q.ring) <= keptPending {
 		t.Fatalf("%d frames wait in %d places: this is no burst", q.n, len(q.ring))
 	}
-	if _, err := last.last.Wait(t.Context()); err != nil {
+	if _, err := last.ticket.Wait(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	s.index.settle()

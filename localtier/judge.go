@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/localtier/internal/mirroring"
+	"github.com/strandline/strandline/localtier/internal/salvage"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -218,7 +219,7 @@ func (j *quarantineJudge) proof(ctx context.Context, dir surveyed) (func(leftOve
 			last[t.Term] = t
 		}
 	}
-	slots, err := slotsOf(ctx, j.Catalog, j.Chain, dir.all)
+	slots, err := salvage.SlotsOf(ctx, j.Catalog, j.Chain, dir.all)
 	if err != nil {
 		return nil, err
 	}
@@ -244,31 +245,6 @@ func (j *quarantineJudge) proof(ctx context.Context, dir surveyed) (func(leftOve
 		}
 		return 0
 	}, nil
-}
-
-// slotsOf are the chain's rows of these segments, as far as it has them: the others are zero.
-func slotsOf(ctx context.Context, cat catalog.SlotPager, chain segment.Chain, all []leftOver) (map[segment.UUID]catalog.SlotRow, error) {
-	slots := make(map[segment.UUID]catalog.SlotRow)
-	for _, l := range all {
-		slots[l.UUID] = catalog.SlotRow{}
-	}
-	// Positions never lie below the local id, which the segment had from its chain.
-	for from := segment.ID(1); len(all) > 0; {
-		page, err := cat.Slots(ctx, chain, max(from, all[0].ID), slotPage)
-		if err != nil {
-			return nil, fmt.Errorf("read the slots: %w", err)
-		}
-		for _, r := range page {
-			if _, ours := slots[r.UUID]; ours && !r.Void {
-				slots[r.UUID] = r
-			}
-		}
-		if len(page) < slotPage {
-			break
-		}
-		from = page[len(page)-1].ID + 1
-	}
-	return slots, nil
 }
 
 // auditAside records what is left where everybody looks.

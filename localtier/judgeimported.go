@@ -5,11 +5,10 @@ import (
 	"io"
 	"path/filepath"
 
+	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
-
-func (l leftOver) salvageable() uint64 { return uint64(l.Next-l.Base) - l.Imported }
 
 // onlyImported sets Imported in each segment, and reports whether they have nothing else. Imported rows
 // are acknowledged only from the bucket, so the importer copies these again and nobody has to act.
@@ -26,7 +25,7 @@ func (j *quarantineJudge) onlyImported(q Quarantine, dir surveyed, left []leftOv
 			return false
 		}
 		left[i].Imported = n
-		only = only && left[i].salvageable() == 0
+		only = only && left[i].Salvageable() == 0
 	}
 	return only
 }
@@ -67,7 +66,7 @@ func importedSeqs(f *segment.Frame) (first, next segment.Seq, _ error) {
 		return 0, 0, nil
 	}
 	b, err := segment.DecodeBatch(f.Payload)
-	if err != nil || !isImported(b.Stream, b.Producer) {
+	if err != nil || !partitions.IsImported(b.Stream, b.Producer) {
 		return 0, 0, err
 	}
 	return b.First, b.Last() + 1, nil

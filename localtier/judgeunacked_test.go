@@ -276,14 +276,14 @@ func TestPartialAppendWithdrawsTheAckRecordOnlyWithoutAMinimum(t *testing.T) {
 		for _, level := range []acklevel.Level{acklevel.Shared, acklevel.Local} {
 			f.setMinimum(level)
 			frames := [][]segment.Row{{{Time: 1}}, {{Time: 2}}}
-			first, queued, err := s.enqueue(f.Context(), &request{stream: "s"}, frames[:1], 100)
+			queued, err := s.appends.enqueue(f.Context(), &request{stream: "s"}, frames[:1], 100)
 			noError(f.T, err)
-			if err := s.partly(f.Context(), first, frames, queued, ErrBackpressure); !errors.Is(err, ErrPartial) {
+			if err := s.durability.partly(f.Context(), frames, queued, ErrBackpressure); !errors.Is(err, ErrPartial) {
 				f.Fatalf("minimum %q: %v, want a partial append", level, err)
 			}
 			r, err := ackrecord.Read(s.fs(), s.dir)
 			noError(f.T, err)
-			recorded, published := r != nil && r.From <= first, s.chainRow().NextSeq > first
+			recorded, published := r != nil && r.From <= queued.first, s.chainRow().NextSeq > queued.first
 			if want := level == acklevel.Shared; recorded != want || published != want {
 				f.Errorf("minimum %q: record kept %t, row published %t", level, recorded, published)
 			}

@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/bucket/objread"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
+	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -23,19 +24,26 @@ import (
 // holding it would keep the deleted rows of all later ones. Eviction therefore first saves it outside
 // the log, as an object that an operator can upload. The writer never reads that file.
 
-// saveKeptCopies saves the kept slots among the segments up to last. It fails only if the catalog
+// keptCopies saves those objects for one shard.
+type keptCopies struct {
+	*shardenv.Env
+	writerVersion string
+	lowOnDisk     func() bool
+}
+
+// save saves the kept slots among the segments up to last. It fails only if the catalog
 // does, because a full or failing disk must not delay a purge.
-func saveKeptCopies(ctx context.Context, s *shardLog, last segment.ID) error {
+func (k *keptCopies) save(ctx context.Context, last segment.ID) error {
 	if last == 0 {
 		return nil
 	}
-	kept, err := lostrows.ListKept(ctx, s.catalog, segment.SlotPrefix(s.chain))
+	kept, err := lostrows.ListKept(ctx, k.Catalog, segment.SlotPrefix(k.Chain))
 	if err != nil {
 		return err
 	}
-	sealed := s.wal.Sealed()
+	sealed := k.WAL().Sealed()
 	for _, slot := range kept {
-		row, found, err := lostrows.RowOf(ctx, s.catalog, slot)
+		row, found, err := lostrows.RowOf(ctx, k.Catalog, slot)
 		if err != nil {
 			return err
 		}
@@ -45,21 +53,21 @@ func saveKeptCopies(ctx context.Context, s *shardLog, last segment.ID) error {
 		if !found || row.Void || i < 0 {
 			continue
 		}
-		path := filepath.Join(filepath.Dir(s.dir), lostrows.CopyPath(slot))
-		if err := writeKeptCopy(s, sealed[i].ID, &row, path); err != nil {
-			s.log.Error("cannot save the local copy of a kept slot; it is deleted with its neighbours", "key", slot.String(), "error", err)
+		path := filepath.Join(filepath.Dir(k.Dir), lostrows.CopyPath(slot))
+		if err := k.write(sealed[i].ID, &row, path); err != nil {
+			k.Logger.Error("cannot save the local copy of a kept slot; it is deleted with its neighbours", "key", slot.String(), "error", err)
 			continue
 		}
-		s.log.Warn("saved the local copy of a kept slot; if strandline explain reports damage, upload the file under this key", "key", slot.String(), "file", path)
+		k.Logger.Warn("saved the local copy of a kept slot; if strandline explain reports damage, upload the file under this key", "key", slot.String(), "file", path)
 	}
 	return nil
 }
 
-func writeKeptCopy(s *shardLog, id segment.ID, row *catalog.SlotRow, path string) (err error) {
-	if s.pressed() {
+func (k *keptCopies) write(id segment.ID, row *catalog.SlotRow, path string) (err error) {
+	if k.lowOnDisk() {
 		return ErrDiskFull
 	}
-	file, err := s.wal.OpenSegment(id)
+	file, err := k.WAL().OpenSegment(id)
 	if err != nil {
 		return err
 	}
@@ -69,14 +77,14 @@ func writeKeptCopy(s *shardLog, id segment.ID, row *catalog.SlotRow, path string
 		return err
 	}
 	var object bytes.Buffer
-	options := segment.BundleOptions{Object: uuid.New(), Created: s.now().UnixNano(), Writer: s.cfg.WriterVersion, Sealed: row.Sealed.UnixNano(), ID: row.ID}
+	options := segment.BundleOptions{Object: uuid.New(), Created: k.Now().UnixNano(), Writer: k.writerVersion, Sealed: row.Sealed.UnixNano(), ID: row.ID}
 	if _, err := bundle.WriteTo(&object, options); err != nil {
 		return err
 	}
-	if err := s.fs().MkdirAll(filepath.Dir(path)); err != nil {
+	if err := k.FS.MkdirAll(filepath.Dir(path)); err != nil {
 		return err
 	}
-	return wal.ReplaceFile(s.fs(), path, object.Bytes())
+	return wal.ReplaceFile(k.FS, path, object.Bytes())
 }
 
 // pruneKeptCopies deletes the obsolete copies, whoever owns their shards now. Without any, it makes no query.

@@ -12,7 +12,7 @@ import (
 
 // compareMirrored reports whether the directory holds every mirrored row. An old copy of it may not.
 //
-// It also makes those rows visible, and sets s.contested. An interrupted takeover may still be uploading the mirrored part of a
+// It also makes those rows visible, and sets durability.contested. An interrupted takeover may still be uploading the mirrored part of a
 // segment. If that upload takes the slot, all later rows in this directory lose their seqs.
 func (s *shardLog) compareMirrored(ctx context.Context, row catalog.ChainRow) (complete bool, _ error) {
 	extents, err := s.inheritedExtents(ctx, row)
@@ -31,7 +31,7 @@ func (s *shardLog) compareMirrored(ctx context.Context, row catalog.ChainRow) (c
 	}
 	s.index.reveal(last.Next)
 	if partlyMirrored := local[i].Next > last.Next; partlyMirrored && skipsTerm(local[i:], s.term) {
-		s.contested = local[i].ID
+		s.durability.contested = local[i].ID
 	}
 	return true, nil
 }

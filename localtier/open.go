@@ -23,9 +23,11 @@ import (
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/localtier/internal/ackrecord"
+	"github.com/strandline/strandline/localtier/internal/condition"
 	"github.com/strandline/strandline/localtier/internal/marks"
 	"github.com/strandline/strandline/localtier/internal/mirroring"
 	"github.com/strandline/strandline/localtier/internal/producers"
+	"github.com/strandline/strandline/localtier/internal/salvage"
 	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
@@ -51,18 +53,15 @@ type shardLog struct {
 
 	trace func(context.Context, Traced) (context.Context, func(error)) // nil: none
 
-	onRetry func(producer string, rows int) // may be nil
-	denied  atomic.Pointer[ShardError]      // set from a denied upload until the next success
-	corrupt atomic.Int64                    // finds of damage in local files
-	fetched atomic.Int64                    // when a Kafka consumer last read the disk, in Unix nanoseconds
+	denied  atomic.Pointer[ShardError] // set from a denied upload until the next success
+	corrupt atomic.Int64               // finds of damage in local files
+	fetched atomic.Int64               // when a Kafka consumer last read the disk, in Unix nanoseconds
 
 	// Set while opening, read-only after.
 	wal   *wal.Log
 	owner segment.UUID // of the directory
 	term  segment.Term
 	seen  catalog.ChainRow // before it was taken
-
-	contested segment.ID // local acknowledgements wait until it is absorbed; see compareMirrored
 
 	unregistered int // slots found after seen's end
 
@@ -84,15 +83,23 @@ type shardLog struct {
 	mirror     *mirroring.Mirror
 	rollback   *rollbackGuard
 	quarantine *quarantineJudge
-	aliases    *salvageAliases
 	stalls     *stalls
-	overdue    *overdueGate
 	uploads    *uploadPipeline
 	summaries  *slotSummaries
 	unfinished *uploadRecords
 	pauses     *streamPauses
 	visible    *visibility
 	hydrator   *hydrator
+	keptCopies *keptCopies
+
+	// The append path; see appendPipeline.
+	appends    *appendPipeline
+	batches    *batchPlacer
+	sequencer  *sequencer
+	retries    *retryChecker
+	conditions *condition.Checker
+	salvage    *salvage.Guard
+	durability *durability
 
 	carried   carried
 	snapshots snapshotFloor
@@ -101,14 +108,9 @@ type shardLog struct {
 	index     index
 	disk      freeDisk
 
-	number  sync.Mutex // orders numbering in the log with queueing in index.pending
-	stalled time.Time  // number: when a write was taken back; zero if none was
-	// number: why appends stalled last, and the failure after which they went on.
-	stalledBy, resumed error
-	shutBy             error         // number: nothing more is numbered, and why
-	replays            atomic.Uint64 // see Writer.Registered
+	replays atomic.Uint64 // see Writer.Registered
 	// cursors: held while a consumer is made, and while retention plans and commits. Taken
-	// before number.
+	// before the append lock.
 	cursors chan struct{}
 
 	checkpoints lazyCheckpoint
@@ -205,13 +207,14 @@ func (s *shardLog) own(ctx context.Context) error {
 	if err := s.take(ctx); err != nil {
 		return errors.Join(s.opening("acquire the chain", err), s.closeLog())
 	}
-	pending, err := cutForcedDeletes(ctx, s)
+	forced := forcedDeletes{Env: s.newEnv(), seen: s.seen, ackAfterLease: s.cfg.AckAfterLease, flush: s.flush}
+	pending, err := forced.cut(ctx)
 	if err != nil {
 		return errors.Join(s.opening("check for forced deletes", err), s.closeLog())
 	}
 	s.serve()
 	if pending {
-		if err := applyForcedDeletes(ctx, s); err != nil {
+		if err := forced.apply(ctx); err != nil {
 			failed := &ShardError{Chain: s.chain, Dir: s.dir, Doing: "complete a forced delete", Err: err, Next: "check the bucket and the catalog, and start again"}
 			return errors.Join(failed, s.giveBack(ctx))
 		}
@@ -228,7 +231,7 @@ func newShard(o Options, b absorb.Bucket, shard segment.Shard, shared *limits) *
 	s := &shardLog{
 		chain: chain, shards: o.Topology.Shards, dir: filepath.Join(o.Dir, chain.String()), cfg: o.Config,
 		catalog: o.Catalog, bucket: b, classes: o.Classes, address: o.Address, steal: o.Steal, witness: o.witness,
-		log: o.Logger, now: o.Now, cut: o.Cut, trace: o.Trace, onRetry: o.OnRetry, mirrorTable: o.mirror, task: o.task,
+		log: o.Logger, now: o.Now, cut: o.Cut, trace: o.Trace, mirrorTable: o.mirror, task: o.task,
 		limits: shared, cursors: make(chan struct{}, 1),
 	}
 	s.lease = leasePeriod{Life: o.Config.LeaseTime, Now: o.Now}
@@ -298,7 +301,7 @@ func (s *shardLog) serve() {
 	ctx, end := context.WithCancel(s.task.Start(context.Background(), s.chain.String()))
 	s.end = end
 	s.boundSpares()
-	s.aliases.begin(s.wal.State().Next)
+	s.salvage.Begin(s.wal.State().Next)
 	s.producers.Begin()
 	for _, loop := range []func(context.Context){s.publishLoop, s.copyLoop, s.renewLoop, s.housekeepLoop, s.sealer.Run} {
 		s.running.Go(func() { loop(ctx) })

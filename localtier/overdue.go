@@ -64,7 +64,7 @@ func (g *overdueGate) queueOf(ack Ack) *ackQueue {
 	return &g.local
 }
 
-// stored notes an append whose sender is about to wait. The number lock is held.
+// stored notes an append whose sender is about to wait. The append lock is held.
 func (g *overdueGate) stored(ack Ack, ticket wal.Ticket, last segment.Seq) {
 	q, now := g.queueOf(ack), time.Now()
 	q.mu.Lock()

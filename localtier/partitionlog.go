@@ -2,15 +2,14 @@ package localtier
 
 import (
 	"context"
-	"errors"
 
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/internal/streams/producerwindow"
-	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/localtier/internal/salvage"
 	"github.com/strandline/strandline/segment"
 )
 
-// partitionLog implements partitions.Log, which documents its methods. The append lock is shardLog.number.
+// partitionLog implements partitions.Log, which documents its methods. The append lock is sequencer.mu.
 type partitionLog struct{ s *shardLog }
 
 func (l partitionLog) Frontier() (unabsorbed segment.Pos, unseen segment.Seq) {
@@ -21,9 +20,9 @@ func (l partitionLog) Frontier() (unabsorbed segment.Pos, unseen segment.Seq) {
 }
 
 func (l partitionLog) AwaitQueued(ctx context.Context, match func(stream string) bool) error {
-	l.s.number.Lock()
+	l.s.sequencer.mu.Lock()
 	queued := l.s.index.pending.findFunc(match)
-	l.s.number.Unlock()
+	l.s.sequencer.mu.Unlock()
 	return awaitClosed(ctx, queued)
 }
 
@@ -37,9 +36,9 @@ func (l partitionLog) Publish(ctx context.Context, stream string) error {
 
 func (l partitionLog) PublishAll(ctx context.Context, first func()) (segment.Seq, error) {
 	s := l.s
-	s.number.Lock()
+	s.sequencer.mu.Lock()
 	first()
-	s.number.Unlock()
+	s.sequencer.mu.Unlock()
 	if err := s.flush(ctx); err != nil {
 		return 0, err
 	}
@@ -61,11 +60,8 @@ func (l partitionLog) PinAbsorbed(ctx context.Context) (context.Context, error) 
 }
 
 func (l partitionLog) ReadLocal(ctx context.Context, stream string, from, to segment.Seq) (rows []segment.Row, _ error) {
-	err := l.s.read(ctx, stream, from, to, func(_ string, row segment.Row) bool {
-		rows = append(rows, row)
-		return true
-	})
-	if _, gone := errors.AsType[*NotLocalError](err); gone {
+	local, err := shardView(l).ReadRows(ctx, stream, from, to, func(row segment.Row) { rows = append(rows, row) })
+	if !local {
 		return nil, partitions.ErrNotLocal
 	}
 	return rows, err
@@ -109,7 +105,7 @@ func (l partitionLog) AwaitLastAppend(ctx context.Context, stream, producer stri
 		return partitions.Entry{}, false, nil
 	}
 	if last.pending != nil {
-		if err := l.awaitWritten(ctx, last.pending.ticket); err != nil {
+		if _, err := l.s.sequencer.awaitOther(ctx, "the producer's earlier records", last.pending.ticket); err != nil {
 			return partitions.Entry{}, false, err
 		}
 	}
@@ -124,21 +120,8 @@ func (l partitionLog) AwaitLastAppend(ctx context.Context, stream, producer stri
 	return entry, true, nil
 }
 
-// awaitWritten returns once a frame can no longer be taken back, or partitions.ErrRecheck if it was.
-func (l partitionLog) awaitWritten(ctx context.Context, t wal.Ticket) error {
-	_, err := t.Wait(ctx)
-	if err == nil {
-		return nil
-	}
-	takenBack := writeFailed(t, err) && !errors.Is(err, wal.ErrPoisoned)
-	if takenBack {
-		return partitions.ErrRecheck
-	}
-	return l.s.notDurable("the producer's earlier records", t, err)
-}
-
 func (l partitionLog) FollowsSalvaged(producer string, sequence uint64) bool {
-	return l.s.aliases.followsAlias(Producer{ID: producer, Sequence: sequence + 1})
+	return l.s.salvage.FollowsAlias(salvage.Producer{ID: producer, Sequence: sequence + 1})
 }
 
 func (l partitionLog) Term() (_ segment.Term, stopped bool) { return l.s.term, l.s.isStopped() }

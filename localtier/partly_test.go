@@ -117,7 +117,7 @@ func TestHalfOfAnAppendInLine(t *testing.T) {
 			s := a.shards[0]
 			disk.stall.Store(true)
 			frames := [][]segment.Row{{{Time: 1}, {Time: 2}}, {{Time: 3}}, {{Time: 4}}}
-			first, queued, err := s.enqueue(t.Context(), &request{stream: "s"}, frames[:2], 200)
+			queued, err := s.appends.enqueue(t.Context(), &request{stream: "s"}, frames[:2], 200)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -127,20 +127,20 @@ func TestHalfOfAnAppendInLine(t *testing.T) {
 			if gone {
 				ctx, cancel := context.WithCancel(t.Context())
 				cancel()
-				if err := s.partly(ctx, first, frames, queued, refused); !errors.Is(err, context.Canceled) || errors.Is(err, ErrBackpressure) {
+				if err := s.durability.partly(ctx, frames, queued, refused); !errors.Is(err, context.Canceled) || errors.Is(err, ErrBackpressure) {
 					t.Errorf("what became of the first rows is not known: %v", err)
 				}
 			}
 			disk.goOn <- struct{}{}
 			var half *PartialError
-			if err := s.partly(t.Context(), first, frames, queued, refused); !errors.As(err, &half) || !errors.Is(err, ErrDiskFull) || half.Durable != 3 || half.Rows != 4 || half.Last != 3 {
+			if err := s.durability.partly(t.Context(), frames, queued, refused); !errors.As(err, &half) || !errors.Is(err, ErrDiskFull) || half.Durable != 3 || half.Rows != 4 || half.Last != 3 {
 				t.Errorf("three rows of four are durable: %v", err)
 			}
-			if err := s.partly(t.Context(), 0, frames, tickets{}, refused); !errors.Is(err, refused) || errors.As(err, &half) {
+			if err := s.durability.partly(t.Context(), frames, queuedFrames{}, refused); !errors.Is(err, refused) || errors.As(err, &half) {
 				t.Errorf("no frame was queued: %v", err)
 			}
-			poisoned := s.poisoned(wal.ErrPoisoned)
-			if err := s.partly(t.Context(), first, frames, queued, poisoned); !errors.Is(err, wal.ErrPoisoned) || errors.Is(err, ErrPartial) {
+			poisoned := s.sequencer.poisoned(wal.ErrPoisoned)
+			if err := s.durability.partly(t.Context(), frames, queued, poisoned); !errors.Is(err, wal.ErrPoisoned) || errors.Is(err, ErrPartial) {
 				t.Errorf("what a restart will find of the rest is not known: %v", err)
 			}
 			w.mustClose(a)

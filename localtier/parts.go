@@ -1,10 +1,14 @@
 package localtier
 
 import (
+	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/localtier/internal/ackrecord"
+	"github.com/strandline/strandline/localtier/internal/condition"
 	"github.com/strandline/strandline/localtier/internal/marks"
 	"github.com/strandline/strandline/localtier/internal/mirroring"
+	"github.com/strandline/strandline/localtier/internal/originals"
 	"github.com/strandline/strandline/localtier/internal/producers"
+	"github.com/strandline/strandline/localtier/internal/salvage"
 	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/localtier/wal"
@@ -26,13 +30,18 @@ func (s *shardLog) newEnv() *shardenv.Env {
 // assemble creates the parts that own a shard's state. Each gets only parts that precede it. It does no I/O.
 func (s *shardLog) assemble(o Options) {
 	env, view, shared := s.newEnv(), shardView{s}, s.limits
-	s.partitions = s.newPartitions()
+	s.partitions = partitions.NewShard(partitionLog{s}, partitions.Options{
+		Chain: s.chain, Topics: shared.topics, State: s.catalog, Catalog: s.catalog, Classes: s.classes,
+		Now: s.now, Logger: s.log, Delays: env.Delays,
+	})
+	s.sequencer = &sequencer{Env: env, carried: &s.carried, index: &s.index, partitions: s.partitions}
+	recent := recentProducers{carried: &s.carried, sequencer: s.sequencer}
 	s.index.budget, s.index.shard = s.limits.indexes, s.chain.Shard
 	s.sealer = sealing.New(env, view, sealing.Options{
 		Window: s.cfg.SharedWindow, DefaultWindow: DefaultSharedWindow, RetryPause: stallPause, Pacing: s.cfg.pacing,
 		RefLimits: s.cfg.RefLimits, Budget: shared.seals, MirrorLimited: shared.mirror.Limited,
 	})
-	s.producers = producers.NewWindow(env, view, recentProducers{s}, producers.Options{
+	s.producers = producers.NewWindow(env, view, recent, producers.Options{
 		Shared: shared.windows, CacheDir: o.ProducerCache, OpenTransactions: s.partitions.OpenTransactions, Backoff: s.cfg.pauseInOutage,
 	})
 	markStore := marks.NewStore(env)
@@ -46,13 +55,36 @@ func (s *shardLog) assemble(o Options) {
 	})
 	s.rollback = &rollbackGuard{Env: env, shard: s, lease: &s.lease}
 	s.quarantine = &quarantineJudge{Env: env, rollback: s.rollback, receipts: s.receipts, at: s.at}
-	s.aliases = &salvageAliases{carried: &s.carried, producers: s.producers, partitions: s.partitions}
+	s.salvage = salvage.NewGuard(env, recent, s.producers, s.partitions)
 	s.stalls = &stalls{Env: env, shard: s, failing: s.progress.failing, segmentAge: s.cfg.WAL.SegmentAge}
-	s.overdue = &overdueGate{Env: env, shard: s}
 	s.uploads = &uploadPipeline{queue: &s.progress, budget: &shared.uploads, streams: s.index.streamsIn, build: s.build}
 	s.summaries = &slotSummaries{Env: env, shard: s}
 	s.unfinished = &uploadRecords{env}
 	s.visible = &visibility{progress: &s.progress, mirror: s.mirror, index: &s.index, localMark: s.localMark, unreadable: s.unreadableNow}
-	s.pauses = &streamPauses{number: &s.number, chainRow: s.chainRow}
 	s.hydrator = &hydrator{Env: env, shard: s, cfg: &s.cfg, index: &s.index, consumers: s.carried.consumers, fetch: shared.fetch}
+	s.keptCopies = &keptCopies{Env: env, writerVersion: s.cfg.WriterVersion, lowOnDisk: s.pressed}
+	s.assembleAppends(env, o)
+}
+
+// assembleAppends creates the steps of an append, from the last to the first.
+func (s *shardLog) assembleAppends(env *shardenv.Env, o Options) {
+	view, shared := shardView{s}, s.limits
+	s.durability = &durability{
+		Env: env, shard: s, cfg: &s.cfg, progress: &s.progress, index: &s.index,
+		sequencer: s.sequencer, sealer: s.sealer, mirror: s.mirror, acks: s.acks,
+	}
+	s.conditions = condition.NewChecker(env, view, shared.erasures)
+	s.pauses = &streamPauses{mu: &s.sequencer.mu, conditions: s.conditions}
+	admit := &admission{Env: env, shard: s, cfg: &s.cfg, progress: &s.progress, disk: &s.disk, stalls: s.stalls, sequencer: s.sequencer}
+	s.retries = &retryChecker{
+		Env: env, shard: s, carried: &s.carried, window: s.producers, originals: originals.NewFinder(env, view, s.producers),
+		salvage: s.salvage, partitions: s.partitions, sequencer: s.sequencer, durability: s.durability, onRetry: o.OnRetry,
+	}
+	s.appends = &appendPipeline{
+		Env: env, shard: s, cfg: &s.cfg, admission: admit, overdue: &overdueGate{Env: env, shard: s.durability},
+		retries: s.retries, salvage: s.salvage, conditions: s.conditions, pauses: s.pauses,
+		topics: shared.topics, partitions: s.partitions, sequencer: s.sequencer, durability: s.durability,
+		index: &s.index, visible: s.visible, sealer: s.sealer, mirror: s.mirror, acks: s.acks,
+	}
+	s.batches = &batchPlacer{pipeline: s.appends, localMark: s.localMark, localSpan: s.localSpan, verifying: shared.retries}
 }

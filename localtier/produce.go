@@ -7,10 +7,13 @@ import (
 	"fmt"
 	"sync"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
+	"github.com/strandline/strandline/localtier/internal/marks"
 	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -80,112 +83,140 @@ func (w *Writer) enqueueBatch(ctx context.Context, q *request) (_ *pendingBatch,
 	}
 	// A handover need not wait for the acknowledgement: it publishes every queued frame.
 	defer func() { err = s.auto.endAppend(ctx, q.Ack, err) }()
-	if err := s.overdue.admit(ctx, q); err != nil {
+	at, err := s.batches.place(ctx, q)
+	if err != nil {
 		return nil, err
 	}
-	if q.Ack == ackLeader { // so that a failover reports the rows that it may have left behind
-		if err := s.localMark.Mark(ctx); err != nil {
-			return nil, err
-		}
+	return startPending(ctx, at), nil
+}
+
+// batchPlacer takes one shard's Kafka batches through the appendPipeline. It returns once a batch is
+// queued or found, so that a connection's batches stay in order without waiting for each other's fsync.
+type batchPlacer struct {
+	pipeline  *appendPipeline
+	localMark *marks.Local
+	localSpan func() (first, next segment.Seq, _ error)
+	verifying *semaphore.Weighted // shared by the writer's shards; see retryBytes
+}
+
+// place finds the parts of a batch that are already stored, which come first, and queues the others.
+func (b *batchPlacer) place(ctx context.Context, q *request) (placement, error) {
+	if err := b.admit(ctx, q); err != nil {
+		return placement{}, err
 	}
-	if err := s.partitions.LoadFence(ctx, q.partition); err != nil {
-		return nil, err
+	whole, err := b.placePart(ctx, q, len(q.partition.Rest) == 0)
+	if err != nil {
+		return placement{}, err
 	}
-	// The parts that are already stored come first. Only the last part needs a wait.
-	whole := placement{}
-	for before := int64(0); ; {
-		if err := s.refusal(); err != nil {
-			return nil, err
+	part, offset := whole, whole.offset
+	for part.repeated && len(q.partition.Rest) > 0 {
+		offset += int64(len(q.rows))
+		q = partRequest(q.partition.Rest[0], q.Ack)
+		if part, err = b.placePart(ctx, q, false); err != nil {
+			return placement{}, err
 		}
-		part, queued, err := s.placePart(ctx, q, before == 0 && len(q.partition.Rest) == 0)
-		switch {
-		case errors.Is(err, errTaken), errors.Is(err, partitions.ErrRecheck):
-			continue
-		case err != nil:
-			return nil, err
-		case before == 0:
-			whole = part
-			whole.repeated = !queued
-		case part.offset != whole.offset+before:
+		if part.offset != offset {
 			whole.offset = -1
 		}
-		if whole.time, whole.wait, whole.deferrable = max(whole.time, part.time), part.wait, part.deferrable; queued || len(q.partition.Rest) == 0 {
-			return startPending(ctx, whole), nil
-		}
-		q, before = partRequest(q.partition.Rest[0], q.Ack), before+int64(len(q.rows))
+		// Only the last part needs a wait.
+		whole.time, whole.wait, whole.deferrable = max(whole.time, part.time), part.wait, part.deferrable
 	}
+	return whole, nil
+}
+
+// admit has the checks that a batch needs once, however many parts it has.
+func (b *batchPlacer) admit(ctx context.Context, q *request) error {
+	if err := b.pipeline.overdue.admit(ctx, q); err != nil {
+		return err
+	}
+	if q.Ack == ackLeader { // so that a failover reports the rows that it may have left behind
+		if err := b.localMark.Mark(ctx); err != nil {
+			return err
+		}
+	}
+	return b.pipeline.partitions.LoadFence(ctx, q.partition)
 }
 
 // placePart finds a part that is already stored, or else queues it with those after it.
-func (s *shardLog) placePart(ctx context.Context, q *request, onlyPart bool) (_ placement, queued bool, _ error) {
-	if err := s.admitProducer(q); err != nil {
-		return placement{}, false, err
+func (b *batchPlacer) placePart(ctx context.Context, q *request, onlyPart bool) (placement, error) {
+	for {
+		at, err := b.findOrEnqueue(ctx, q, onlyPart)
+		if !errors.Is(err, errRecheck) {
+			return at, err
+		}
 	}
-	original, err := s.aliases.salvagedBatch(ctx, q)
+}
+
+func (b *batchPlacer) findOrEnqueue(ctx context.Context, q *request, onlyPart bool) (placement, error) {
+	p := b.pipeline
+	if err := p.shard.refusal(); err != nil {
+		return placement{}, err
+	}
+	if err := p.retries.admitBatch(q); err != nil {
+		return placement{}, err
+	}
+	salvaged, err := p.salvage.FindBatch(ctx, &q.salvage, q.attempt())
 	if err != nil {
-		return placement{}, false, err
+		return placement{}, err
 	}
-	if original.Found() {
-		return s.repeatedBatch(q, original), false, nil
+	if salvaged.Found() {
+		return b.repeatedBatch(q, salvaged), nil
 	}
-	if s.partitions.IsNext(q.partition) {
-		p, err := s.enqueueNextBatch(ctx, q)
-		return p, true, err
+	if !p.partitions.IsNext(q.partition) {
+		return b.placeRetry(ctx, q, onlyPart)
 	}
-	p, err := s.placeRetry(ctx, q, onlyPart)
-	return p, false, err
+	return b.enqueue(ctx, q)
 }
 
 // placeRetry answers a part that is not its producer's next. After a takeover, clients retry batches for
 // many partitions at once, so those that need the bucket are verified concurrently.
-func (s *shardLog) placeRetry(ctx context.Context, q *request, onlyPart bool) (placement, error) {
-	last, err := s.partitions.CheckRetry(ctx, q.partition)
+func (b *batchPlacer) placeRetry(ctx context.Context, q *request, onlyPart bool) (placement, error) {
+	last, err := b.pipeline.partitions.CheckRetry(ctx, q.partition)
 	if err != nil {
 		return placement{}, err
 	}
 	size := q.partition.DetachedBytes()
-	if !onlyPart || size > retryBytes || s.hasLocally(last.At) {
-		original, err := s.partitions.FindRetry(ctx, q.partition, last)
+	if !onlyPart || size > retryBytes || b.hasLocally(last.At) {
+		original, err := b.pipeline.partitions.FindRetry(ctx, q.partition, last)
 		if err != nil {
 			return placement{}, err
 		}
-		return s.repeatedBatch(q, original), nil
+		return b.repeatedBatch(q, original), nil
 	}
 	size = max(size, retryBytes/concurrentRetries)
-	if err := s.limits.retries.Acquire(ctx, size); err != nil {
+	if err := b.verifying.Acquire(ctx, size); err != nil {
 		return placement{}, err
 	}
 	retry, found := partRequest(q.partition.Detached(), q.Ack), new(partitions.StoredBatch)
-	return placement{time: topic.NoTimestamp, found: found, wait: func(ctx context.Context) (err error) {
+	return placement{time: topic.NoTimestamp, repeated: true, found: found, wait: func(ctx context.Context) (err error) {
 		ctx = wakeup.Of(ctx).Start(ctx, fmt.Sprint("retry ", retry.Producer))
-		*found, err = s.partitions.FindRetry(ctx, retry.partition, last)
-		s.limits.retries.Release(size)
+		*found, err = b.pipeline.partitions.FindRetry(ctx, retry.partition, last)
+		b.verifying.Release(size)
 		switch {
 		case errors.Is(err, topic.ErrSequence):
 			return err
 		case err != nil:
 			return uncertain(err)
 		}
-		return s.repeatedBatch(retry, *found).wait(ctx)
+		return b.repeatedBatch(retry, *found).wait(ctx)
 	}}, nil
 }
 
-func (s *shardLog) hasLocally(at segment.Pos) bool {
-	first, _, err := s.localSpan()
-	return err == nil && at.Epoch == s.chain.Epoch && at.Seq >= first
+func (b *batchPlacer) hasLocally(at segment.Pos) bool {
+	first, _, err := b.localSpan()
+	return err == nil && at.Epoch == b.pipeline.Chain.Epoch && at.Seq >= first
 }
 
 // repeatedBatch acknowledges the retry of a stored batch.
-func (s *shardLog) repeatedBatch(q *request, found partitions.StoredBatch) placement {
-	at := found.At
-	s.repeated(q, Result{})
-	rows := segment.Producer{First: at.Seq, Last: at.Seq + segment.Seq(len(q.rows)) - 1}
-	ack := q.Ack
-	return placement{offset: found.Offset, time: found.Time, wait: func(ctx context.Context) error {
-		if at.Epoch != s.chain.Epoch || found.Offset < 0 { // only published rows can be deleted
+func (b *batchPlacer) repeatedBatch(q *request, found partitions.StoredBatch) placement {
+	p, ack := b.pipeline, q.Ack
+	p.retries.repeated(q, Result{})
+	first, last := found.At.Seq, found.At.Seq+segment.Seq(len(q.rows))-1
+	return placement{offset: found.Offset, time: found.Time, repeated: true, wait: func(ctx context.Context) error {
+		if found.At.Epoch != p.Chain.Epoch || found.Offset < 0 { // only published rows can be deleted
 			return nil
 		}
-		return uncertain(s.acknowledge(ctx, wal.Offset{Segment: s.segmentOf(rows)}, rows.Last, ack))
+		return uncertain(p.durability.acknowledgeStored(ctx, wal.Offset{}, first, last, ack))
 	}}
 }
 
@@ -200,60 +231,67 @@ type placement struct {
 	found *partitions.StoredBatch
 }
 
-// enqueueNextBatch queues a part and those after it.
-func (s *shardLog) enqueueNextBatch(ctx context.Context, q *request) (placement, error) {
-	frames, size, err := s.admitParts(q)
+// enqueue queues a part and those after it.
+func (b *batchPlacer) enqueue(ctx context.Context, q *request) (placement, error) {
+	p, ack, client := b.pipeline, q.Ack, q.partition.Blocked
+	frames, size, err := p.admission.admitParts(q)
 	if err != nil {
 		return placement{}, err
 	}
-	client := q.partition.Blocked
-	if !s.sealer.AwaitsBurst(s.waitOf(q.Ack), client) {
+	if !p.sealer.AwaitsBurst(p.durability.waitOf(ack), client) {
 		q.partition.Burst = nil
 	}
-	first, queued, refused := s.enqueueIf(ctx, q, frames, size)
-	if queued.last == (wal.Ticket{}) {
+	queued, refused := p.enqueue(ctx, q, frames, size)
+	if queued.count() == 0 {
 		return placement{}, refused
 	}
 	burst := q.partition.Burst
-	s.sealer.JoinBurst(s.waitOf(q.Ack), client, burst)
+	p.sealer.JoinBurst(p.durability.waitOf(ack), client, burst)
 	if burst == nil {
-		s.sealer.BatchQueued(s.waitOf(q.Ack), client)
-	}
-	p, ack, last := placement{offset: q.partition.Offset, time: q.partition.Time()}, q.Ack, first-1
-	for _, rows := range frames[:len(queued.earlier)+1] {
-		last += segment.Seq(len(rows))
+		p.sealer.BatchQueued(p.durability.waitOf(ack), client)
 	}
 	// Only with a short window does the first batch of a burst request the upload for the others.
-	if burst != nil && ack == AckShared && s.sealer.Window() <= sealing.ShortWindow && s.sealer.RepeatsBurst(burst) {
-		p.deferrable = queued.last
+	follows := burst != nil && ack == AckShared && p.sealer.Window() <= sealing.ShortWindow && p.sealer.RepeatsBurst(burst)
+	batch := queuedBatch{
+		ticket: queued.ticket, last: queued.last, severalFrames: queued.count() > 1, refused: refused,
+		ack: ack, client: client, burst: burst, follows: follows,
 	}
-	leads := p.deferrable == wal.Ticket{}
-	p.wait = func(ctx context.Context) error {
-		if burst != nil && awaitClosed(ctx, burst) == nil && (leads || !isDone(queued.last)) {
-			s.sealer.BatchQueued(s.waitOf(ack), client)
-		}
-		end, err := s.awaitDurable(context.WithoutCancel(ctx), queued.last, last)
-		if _, takenBack := errors.AsType[*BackpressureError](err); takenBack && len(queued.earlier) == 0 {
-			return err
-		}
-		if err = cmp.Or(err, refused); err == nil {
-			err = s.acknowledge(ctx, end, last, ack)
-		}
-		if err == nil {
-			s.overdue.finished(ack, last)
-		}
-		return uncertain(err)
+	at := placement{offset: q.partition.Offset, time: q.partition.Time(), wait: func(ctx context.Context) error { return b.await(ctx, batch) }}
+	if follows {
+		at.deferrable = queued.ticket
 	}
-	return p, nil
+	return at, nil
 }
 
-func (s *shardLog) awaitDurable(ctx context.Context, t wal.Ticket, last segment.Seq) (wal.Offset, error) {
-	end, err := t.Wait(ctx)
-	s.settleThrough(last)
-	if err != nil {
-		return end, s.notDurable("append: the rows", t, err)
+// queuedBatch is a Kafka batch that the log has accepted, at least in part.
+type queuedBatch struct {
+	ticket        wal.Ticket // of its last queued frame
+	last          segment.Seq
+	severalFrames bool
+	refused       error // why the frames after those were not queued, or nil
+
+	ack     Ack
+	client  string
+	burst   <-chan struct{} // see topic.Batch
+	follows bool            // an earlier batch of the burst requests the upload
+}
+
+// await has the steps commit and acknowledge.
+func (b *batchPlacer) await(ctx context.Context, batch queuedBatch) error {
+	p := b.pipeline
+	if batch.burst != nil && awaitClosed(ctx, batch.burst) == nil {
+		if wentWithLeader := batch.follows && isDone(batch.ticket); !wentWithLeader {
+			p.sealer.BatchQueued(p.durability.waitOf(batch.ack), batch.client)
+		}
 	}
-	return end, nil
+	end, err := p.durability.awaitDetached(ctx, batch.ticket, batch.last)
+	if _, notWritten := errors.AsType[*BackpressureError](err); notWritten && !batch.severalFrames {
+		return err
+	}
+	if err := cmp.Or(err, batch.refused); err != nil {
+		return uncertain(err)
+	}
+	return uncertain(p.acknowledge(ctx, end, batch.last, batch.ack))
 }
 
 func uncertain(err error) error {

@@ -16,24 +16,35 @@ func partRequest(part *partitions.Append, ack Ack) *request {
 	}
 }
 
-// admitParts admits a part and those after it.
-func (s *shardLog) admitParts(q *request) (frames [][]segment.Row, size int64, err error) {
-	frames, size, err = s.admitFrame(nil, q)
+// packed returns the records that are stored in place of a Kafka batch's rows, or nil.
+func (q *request) packed() *segment.Packed {
+	if !q.partition.Produced() {
+		return nil
+	}
+	return q.partition.Packed
+}
+
+// admitParts admits a part of a Kafka batch and those after it, each as one frame.
+func (a *admission) admitParts(q *request) ([][]segment.Row, int64, error) {
+	frames, size, err := a.admit(nil, q)
+	if err != nil {
+		return nil, 0, err
+	}
 	q.partition.Packed, size = packIfFits(q.partition.Packed, size)
-	if err != nil || len(q.partition.Rest) == 0 {
-		return frames, size, err
+	if len(q.partition.Rest) == 0 {
+		return frames, size, nil
 	}
 	for _, part := range q.partition.Rest {
-		_, n, err := s.admitFrame(nil, partRequest(part, q.Ack))
+		_, n, err := a.admit(nil, partRequest(part, q.Ack))
 		if err != nil {
 			return nil, 0, err
 		}
 		frames, size = append(frames, part.Rows), size+n
 	}
-	if limit := min(2*s.segmentBytes(), s.cfg.MaxUnpublished); size > limit {
+	if limit := min(a.maxQueued(), a.cfg.MaxUnpublished); size > limit {
 		err = fmt.Errorf("%w: the batch takes %d bytes, and this writer can queue %d; lower the producer's batch.size", ErrTooLarge, size, limit)
 	}
-	return frames, size, cmp.Or(err, s.pressure(s.now(), size))
+	return frames, size, cmp.Or(err, a.pressure(a.Now(), size))
 }
 
 // packIfFits takes a frame's size as rows. It returns p, or nil if the rows must be stored, and the resulting size.

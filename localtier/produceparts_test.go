@@ -65,15 +65,6 @@ func TestPartitionRetryMayHaveNewTimestamps(t *testing.T) {
 		producesAt(f.T, b.Writer, restamped(sequenced(0, 0, "v")), -1)
 		refusesBatch(f.T, b.Writer, sequenced(0, 0, "other"), topic.ErrSequence)
 	})
-
-	producer := partitions.CutBatch(partition0, "", sequenced(0, 0, "v"), new(topic.RowBuffer)).ProducerName
-	frame := func(b topic.Batch) *leftFrame {
-		rows := topic.Rows(b.Records, &topic.Link{Records: 1})
-		return &leftFrame{Batch: segment.Batch{Stream: partition0, Producer: producer, Rows: rows}}
-	}
-	if c := newCandidate(frame(batchOf("v")), 1); !c.sameRows(&frame(restamped(batchOf("v"))).Batch) || c.sameRows(&frame(batchOf("other")).Batch) {
-		t.Error("salvage must recognise the retry, and no other records")
-	}
 }
 
 func TestPartitionCutsABatchWhereTheLogDoes(t *testing.T) {

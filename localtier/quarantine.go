@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/strandline/strandline/localtier/internal/salvage"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -60,18 +61,18 @@ type Quarantine struct {
 
 // verdict is the content of verdictFile.
 type verdict struct {
-	Version int          `json:"version"`
-	ID      segment.UUID `json:"id"` // of this verdict: salvage.json is about it
-	Since   time.Time    `json:"since"`
-	Left    []leftOver   `json:"left"`
-	Hold    *verdictHold `json:"hold,omitempty"`
-	Erased  erasedRows   `json:"erased,omitempty"`
+	Version int            `json:"version"`
+	ID      segment.UUID   `json:"id"` // of this verdict: salvage.json is about it
+	Since   time.Time      `json:"since"`
+	Left    []leftOver     `json:"left"`
+	Hold    *verdictHold   `json:"hold,omitempty"`
+	Erased  salvage.Erased `json:"erased,omitempty"`
 }
 
 // rows counts what salvage would read.
 func (v *verdict) rows() (n uint64) {
 	for _, l := range v.Left {
-		n += l.salvageable()
+		n += l.Salvageable()
 	}
 	return n
 }
@@ -92,19 +93,8 @@ const verdictVersion = 1
 // erasedVerdictVersion marks a directory with erased rows, which release 0.5.0 would salvage as zeros.
 const erasedVerdictVersion = 2
 
-// leftOver is a segment with rows that the chain does not have: those from Base on, which
-// in a verdict may be above the segment's first. Only its first Bytes are valid: the newest
-// one may have been open.
-type leftOver struct {
-	ID    segment.ID   `json:"segment"`
-	UUID  segment.UUID `json:"uuid"`
-	Base  segment.Seq  `json:"base"`
-	Next  segment.Seq  `json:"next"`
-	Term  segment.Term `json:"term"`
-	Bytes int64        `json:"bytes"`
-	// Imported counts the seqs that salvage leaves to an importer.
-	Imported uint64 `json:"imported,omitempty"`
-}
+// leftOver is a segment of a quarantined directory.
+type leftOver = salvage.Segment
 
 // ListQuarantine lists what was set aside under dir, which is Options.Dir. It changes
 // nothing and may run beside a writer.
@@ -201,11 +191,9 @@ func describe(ctx context.Context, fsys wal.FS, q *Quarantine) error {
 		if v.Hold != nil {
 			q.Expires = v.Hold.Until
 		}
-		p, err := readProgress(fsys, q.Dir)
-		if err != nil {
+		if q.Salvaged, err = salvage.IsDone(fsys, q.Dir, v.ID); err != nil {
 			return err
 		}
-		q.Salvaged = p.Done && p.Verdict == v.ID
 	} else {
 		dir, err := survey(ctx, fsys, q.Dir)
 		if err != nil {
@@ -216,7 +204,7 @@ func describe(ctx context.Context, fsys wal.FS, q *Quarantine) error {
 	q.Provisional = isProvisional(fsys, q.Dir, v, time.Now())
 	for _, l := range left {
 		q.Segments++
-		q.Rows += l.salvageable()
+		q.Rows += l.Salvageable()
 		q.Bytes += l.Bytes
 	}
 	return nil

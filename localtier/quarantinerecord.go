@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/streams/erasure"
+	"github.com/strandline/strandline/localtier/internal/salvage"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -17,10 +18,8 @@ import (
 func describeQuarantined(ctx context.Context, fsys wal.FS, address string, q Quarantine, v *verdict) *stranded.Quarantined {
 	holder := stranded.Holder{Epoch: q.Chain.Epoch, Shard: q.Chain.Shard, Writer: q.Writer, Address: address}
 	record := &stranded.Quarantined{Holder: holder, Dir: q.Dir, Rows: v.rows(), Streams: map[erasure.Tag]uint64{}}
-	job := salvageJob{SalvageOptions: SalvageOptions{FS: fsys, Shards: 1}, dir: q.Dir, left: v.Left}
-	err := job.eachFrame(ctx, func(_ context.Context, f *leftFrame) error {
-		record.Streams[erasure.TagOf(f.Stream)] += uint64(len(f.Rows))
-		return nil
+	err := salvage.EachBatch(ctx, fsys, v.directory(q), func(b *segment.Batch) {
+		record.Streams[erasure.TagOf(b.Stream)] += uint64(len(b.Rows))
 	})
 	unknown := err != nil || len(record.Streams) > stranded.MaxQuarantinedStreams
 	if unknown {
@@ -104,8 +103,8 @@ func (r *quarantineRecords) read() ([]Quarantine, map[string]*verdict, error) {
 		if v == nil || v.Hold != nil || len(v.Left) == 0 {
 			continue
 		}
-		progress, _ := readProgress(fsys, q.Dir) // without it, the rows await salvage
-		q.Judged, q.Salvaged = true, progress.Done && progress.Verdict == v.ID
+		q.Judged = true
+		q.Salvaged, _ = salvage.IsDone(fsys, q.Dir, v.ID) // after an error, the rows await salvage
 		if !q.Salvaged {
 			verdicts[q.Dir] = v
 		}

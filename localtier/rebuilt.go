@@ -1,13 +1,12 @@
 package localtier
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/recovery/lostrows"
+	"github.com/strandline/strandline/localtier/internal/salvage"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -19,7 +18,7 @@ func (j *quarantineJudge) leftAfterRebuild(ctx context.Context, row catalog.Chai
 	if err != nil {
 		return nil, fmt.Errorf("read the terms: %w", err)
 	}
-	lost, err := lostSlotRows(ctx, j.Catalog, row)
+	lost, err := salvage.LostSlots(ctx, j.Catalog, row)
 	if err != nil {
 		return nil, err
 	}
@@ -85,47 +84,6 @@ func wasPublishedAs(l leftOver, slot catalog.SlotRow, terms []catalog.TermRow) b
 // endedBefore reports whether a later term has a slot before id, which is then not a slot of term.
 func endedBefore(terms []catalog.TermRow, term segment.Term, id segment.ID) bool {
 	return slices.ContainsFunc(terms, func(t catalog.TermRow) bool { return t.Term > term && t.First != 0 && t.First < id })
-}
-
-// lostSlotRows returns the slots that the rebuild could not read. Their First equals Next if
-// it found their rows in other objects.
-func lostSlotRows(ctx context.Context, cat catalog.Catalog, row catalog.ChainRow) ([]catalog.SlotRow, error) {
-	lost, err := unreadableSlots(ctx, cat, row)
-	if err != nil {
-		return nil, err
-	}
-	recorded, err := lostrows.ListSalvageable(ctx, cat, row.Chain)
-	if err != nil {
-		return nil, fmt.Errorf("list the lost slots: %w", err)
-	}
-	// A recorded range replaces the slot's row, which is empty once the streams with lost refs are deleted.
-	// Of two ranges for a slot, the later is more exact.
-	for _, s := range recorded {
-		lost = slices.DeleteFunc(lost, func(r catalog.SlotRow) bool { return r.ID == s.Slot })
-		lost = append(lost, catalog.SlotRow{Chain: row.Chain, ID: s.Slot, Void: true, First: s.First, Next: s.Next, UUID: s.UUID})
-	}
-	slices.SortFunc(lost, func(a, b catalog.SlotRow) int { return cmp.Compare(a.ID, b.ID) })
-	return lost, nil
-}
-
-// unreadableSlots returns the lost slots that still have a row, and whose key no other segment has taken.
-func unreadableSlots(ctx context.Context, cat catalog.SlotPager, row catalog.ChainRow) (lost []catalog.SlotRow, err error) {
-	for from := segment.ID(1); ; {
-		page, err := cat.Slots(ctx, row.Chain, from, slotPage)
-		if err != nil {
-			return nil, fmt.Errorf("read the slots: %w", err)
-		}
-		for _, r := range page {
-			mayBeStored := r.ID >= row.Trimmed || r.Bytes > 0 // the cursor passes a corrupt slot, which is kept
-			if r.Void && r.Digest == 0 && mayBeStored {
-				lost = append(lost, r)
-			}
-		}
-		if len(page) < slotPage {
-			return lost, nil
-		}
-		from = page[slotPage-1].ID + 1
-	}
 }
 
 // unpublishedRows returns the rows of a directory that its chain does not have.

@@ -13,6 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/localtier/internal/salvage"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -166,7 +167,7 @@ func TestSalvageIsIdempotent(t *testing.T) {
 				if !errors.Is(err, errPower) || round > 100 {
 					t.Fatal(err)
 				}
-				if err := os.Remove(filepath.Join(q.Dir, progressFile)); err != nil && !os.IsNotExist(err) {
+				if err := os.Remove(filepath.Join(q.Dir, salvage.ProgressFile)); err != nil && !os.IsNotExist(err) {
 					t.Fatal(err) // as if none of it had reached the disk
 				}
 			}

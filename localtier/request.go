@@ -2,17 +2,31 @@ package localtier
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
-	"github.com/strandline/strandline/internal/recovery/stranded"
+	"github.com/strandline/strandline/internal/streams/namespace"
+	"github.com/strandline/strandline/localtier/internal/condition"
+	"github.com/strandline/strandline/localtier/internal/producers"
+	"github.com/strandline/strandline/localtier/internal/salvage"
 	"github.com/strandline/strandline/segment"
 )
 
 // NoTime marks a row that gets the writer's time when AppendOptions.ExactTimes is set.
 const NoTime = math.MinInt64
+
+// Producer is an idempotent producer's name, and its sequence for this append. The sequence rises
+// by one with each append to the same shard. The zero value is none.
+type Producer struct {
+	ID       string
+	Sequence uint64
+}
+
+// follows reports whether p is the append after last. Salvage skips the sequences of deleted rows.
+func (p Producer) follows(last uint64) bool {
+	return p.Sequence == last+1 || p.Sequence > last && salvage.IsProducer(p.ID)
+}
 
 // AppendOptions are the options of Writer.AppendWith.
 type AppendOptions struct {
@@ -44,18 +58,16 @@ type AppendOptions struct {
 
 // AppendWith is the general form of Append.
 //
-// A producer may ask again after a lost answer. Its last
-// sequence again, on whatever process has the chain by then, is answered with the first
-// result, under the present term; also while the first is still under way, whose
-// outcome it then waits for; and if that was not to be, the rows are appended now. A
-// retry has the same stream, payloads, transaction IDs and times. Rows that got the writer's
-// time may be retried with that time or with none.
+// A producer may retry after a lost response. A retry of its last sequence returns the original result,
+// under the current term, from whichever process owns the chain by then. If the original is still in
+// flight, the retry waits for its outcome, and appends the rows if it failed. A retry has the same stream,
+// payloads, transaction IDs and times. Rows that got the writer's time may be retried with that time or with none.
 //
-// *SequenceError: a sequence before the last one, whose result is forgotten, one with
-// a gap before it, or the last one with different rows. A shard remembers the last append of its segment.MaxProducers most
-// recently used producers, and of others within Config.ProducerWindow; a retry is no use. One that it does not know, new or
-// forgotten, may begin anywhere: so may a retry whose producer was forgotten, and its
-// rows are there twice. Producers survive restarts, takeovers and changes of epoch.
+// The error is a *SequenceError for a sequence before the last one, for one that leaves a gap, and for the
+// last one with different rows. A shard remembers the last append of its segment.MaxProducers most recently
+// used producers, and of others within Config.ProducerWindow; a retry does not count as a use. A producer that
+// it does not know, new or forgotten, may begin at any sequence. So the retry of a forgotten producer stores
+// its rows twice. Producers survive restarts, takeovers and changes of epoch.
 //
 // All of a producer's rows must fit one frame (else ErrTooLarge), so that a retry after a
 // crash finds all or none.
@@ -69,18 +81,7 @@ func (w *Writer) AppendWith(ctx context.Context, stream string, rows []segment.R
 		return Result{}, err
 	}
 	ctx, done := s.traced(ctx, Traced{Step: TraceAppend, Stream: stream, Rows: len(rows)})
-	q := request{AppendOptions: o, stream: stream, rows: rows}
-	err = s.readSalvageRequest(&q)
-	for again := err == nil; again; again = err != nil && (errors.Is(err, errNewPrefix) || errors.Is(err, partitions.ErrReclassify)) {
-		switch err = s.classify(ctx, &q); {
-		case err != nil:
-		case o.Producer.ID == "":
-			res, err = s.append(ctx, &q)
-		default:
-			q := q // a repeat begins with the original request
-			res, err = s.appendAs(ctx, &q)
-		}
-	}
+	res, err = s.appends.run(ctx, &request{AppendOptions: o, stream: stream, rows: rows})
 	err = s.auto.endAppend(ctx, o.Ack, err)
 	done(err)
 	return res, err
@@ -106,23 +107,20 @@ func (w *Writer) checkOptions(o *AppendOptions) (Ack, error) {
 	return ack, nil
 }
 
-// request is one append.
+// request is one append on its way through the appendPipeline. Most stay on their caller's stack, so
+// no step may keep a pointer to it, or pass one through an interface.
 type request struct {
 	AppendOptions
 	stream string
 	rows   []segment.Row
-	// awaited is wal.AppendOptions.Awaited.
-	awaited bool
-	tip     *streamTip      // nil without IfLast
-	paused  <-chan struct{} // see errPaused
 
+	// What the steps have found out.
 	partition *partitions.Append // nil unless the stream is a partition of a topic
-
-	inRequest *requestState // nil unless the append was not found in its Request
-
-	salvage stranded.SalvageRequest // zero unless salvage sent the rows
-	// aliasesSeen is one more than aliases.added when the request looked for its alias, or 0.
-	aliasesSeen uint64
+	salvage   salvage.Check
+	inRequest *requestState   // nil unless the append was not found in its Request
+	tip       *condition.Tip  // nil without a condition
+	paused    <-chan struct{} // see errPaused
+	awaited   bool            // see wal.AppendOptions.Awaited
 
 	// For producers only: which rows stamp changed, and the time it gave them.
 	leading  int    // rows at the start, which usually are all or none
@@ -132,9 +130,20 @@ type request struct {
 	sum uint64 // see sumRows
 }
 
+// attempt describes an append with a producer to those who search for its original.
+func (q *request) attempt() producers.Attempt {
+	return producers.Attempt{
+		Stream: q.stream, Rows: q.rows, Producer: q.Producer.ID, Sequence: q.Producer.Sequence,
+		Keyed: q.Keyed, NoTime: q.noTime(), Partition: q.partition,
+	}
+}
+
+// needsOneFrame reports whether a retry after a crash must find all of the rows or none.
+func (q *request) needsOneFrame() bool { return q.Producer.ID != "" || q.partition.Produced() }
+
 func (q *request) needsSum() bool { return q.Producer.ID != "" && !q.Keyed && !q.partition.Produced() }
 
-// sumRows hashes the stamped rows for their digest, so that the number lock need not be held for that.
+// sumRows hashes the stamped rows for their digest, so that the append lock need not be held for that.
 func (q *request) sumRows() {
 	if q.needsSum() {
 		q.sum = segment.SumRows(q.stream, q.rows)
@@ -194,4 +203,28 @@ func (q *request) matches(d segment.RowsDigest) bool {
 		return false // every original row had an explicit time
 	}
 	return segment.SumRows(q.stream, q.rows) == d.Sum
+}
+
+// checkRequestNames validates the names of an append that may belong to a request.
+func checkRequestNames(o *AppendOptions) error {
+	if namespace.RequestOf(o.Producer.ID) != "" {
+		return fmt.Errorf("%w: the producer name %q is reserved; use another", ErrInvalid, o.Producer.ID)
+	}
+	if o.Request == "" {
+		return nil
+	}
+	if o.Producer.ID == "" || !o.Keyed || len(o.Producer.ID)+namespace.RequestLength > segment.MaxProducerName {
+		return fmt.Errorf("%w: an append of a request needs a keyed producer whose name has at most %d bytes",
+			ErrInvalid, segment.MaxProducerName-namespace.RequestLength)
+	}
+	return nil
+}
+
+// requestName returns the name of the append's request in its producer's namespace, or "".
+func (o *AppendOptions) requestName() string {
+	if o.Request == "" {
+		return ""
+	}
+	own, _ := namespace.Split(o.Producer.ID)
+	return namespace.Request(own, o.Request)
 }

@@ -3,131 +3,107 @@ package localtier
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
-	"github.com/strandline/strandline/internal/streams/producerwindow"
-	"github.com/strandline/strandline/segment"
+	"github.com/strandline/strandline/localtier/internal/originals"
+	"github.com/strandline/strandline/localtier/wal"
 )
 
-// requestPart is one stream's append in a request that may be a retry.
-type requestPart struct {
-	stream   string
-	producer Producer
-	rows     int
+// ErrRetryUnverifiable means that the append's request is known, but the rows that would show whether
+// it included this stream are deleted. Nothing was appended. It matches ErrSequence.
+var ErrRetryUnverifiable = fmt.Errorf("%w: the stream's rows from the time of the earlier request are deleted", ErrSequence)
 
-	// batch is the stream's batch of this request, if the chain that was searched last has one.
-	batch segment.Producer
-	// stored or err is set once the append is known not to be new.
-	stored Result
-	err    error
-	// unverifiable is the error of a search whose rows are deleted. A later epoch may yet have the batch.
-	unverifiable error
+// requestState is what appends have found out about their Request, and is shared by those of one write.
+type requestState struct {
+	// entry is this chain's. The appends are new only while it is unchanged.
+	entry originals.Entry
+	// joins means that the appends extend the entry, instead of each taking its own.
+	joins bool
 }
 
-func partOf(q *request) *requestPart {
-	return &requestPart{stream: q.stream, producer: q.Producer, rows: len(q.rows)}
+func (q *request) joinsRequest() bool { return q.inRequest != nil && q.inRequest.joins }
+
+func (q *request) asPart() *originals.Part {
+	return &originals.Part{Stream: q.stream, Producer: q.Producer.ID, Sequence: q.Producer.Sequence, Rows: len(q.rows)}
 }
 
-func (p *requestPart) decided() bool { return p.stored.Last != 0 || p.err != nil }
-
-// decide compares the part with its batch in a chain, if it has one.
-func (p *requestPart) decide(chain segment.Chain, term segment.Term) {
-	b := p.batch
+// originalOf returns what findParts has found for a part. The zero Result means that the part is new.
+func originalOf(p *originals.Part) (Result, error) {
 	switch {
-	case b.First == 0:
-	case b.Sequence == p.producer.Sequence && b.Last-b.First+1 == segment.Seq(p.rows):
-		p.stored = Result{Epoch: chain.Epoch, Shard: chain.Shard, Term: term, First: b.First, Last: b.Last}
-	default:
-		p.err = &SequenceError{Chain: chain, Producer: p.producer.ID, Sequence: b.Sequence, Expect: b.Sequence + 1, Others: true}
+	case p.Found() && !p.Matches():
+		return Result{}, outOfSequence(p.Chain, Producer{ID: p.Producer, Sequence: p.Batch.Sequence}, p.Batch.Sequence)
+	case p.Err != nil:
+		return Result{}, p.Err
+	case p.Found():
+		return Result{Epoch: p.Chain.Epoch, Shard: p.Chain.Shard, Term: p.Term, First: p.Batch.First, Last: p.Batch.Last}, nil
+	case p.Unverifiable:
+		return Result{}, ErrRetryUnverifiable
 	}
+	return Result{}, nil
 }
 
-// findParts decides the parts that a request's entries cover, once those are as durable as ack asks.
+// findInRequest returns the original result if q is a batch of its Request. The zero Result leaves q
+// to its own producer.
+func (r *retryChecker) findInRequest(ctx context.Context, q *request) (Result, error) {
+	q.inRequest = nil
+	if q.Request == "" || r.knows(q.Producer.ID) {
+		return Result{}, nil
+	}
+	part := q.asPart()
+	state, err := r.findParts(ctx, q.requestName(), q.Ack, []*originals.Part{part})
+	if err != nil {
+		return Result{}, err
+	}
+	q.inRequest = state
+	return originalOf(part)
+}
+
+// findParts finds the parts that a request has stored, and waits until those are as durable as ack asks.
 // The other parts are new while the returned state is unchanged.
-func (r requestFinder) findParts(ctx context.Context, name string, ack Ack, parts []*requestPart) (*requestState, error) {
+func (r *retryChecker) findParts(ctx context.Context, name string, ack Ack, parts []*originals.Part) (*requestState, error) {
 	entry, end, err := r.durableEntry(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	for _, earlier := range r.earlierEntries(name, parts) {
-		r.findInChain(ctx, earlier.chain.Chain, earlier.chain.Term, &earlier.entry, earlier.parts)
-	}
-	if entry.First != 0 {
-		r.findInChain(ctx, r.s.chain, r.s.term, &entry, parts)
-	}
-	for _, p := range parts {
-		if !p.decided() {
-			p.err = p.unverifiable
-		}
-	}
 	state := &requestState{entry: entry}
-	storedHere := func(p *requestPart) bool { return p.stored.Epoch == r.s.chain.Epoch }
+	r.originals.FindParts(ctx, &state.entry, parts)
+	storedHere := func(p *originals.Part) bool { return p.Matches() && p.Chain == r.Chain }
 	if !slices.ContainsFunc(parts, storedHere) {
 		return state, nil
 	}
-	if ack != AckLocal && end.Segment == 0 {
-		end.Segment = r.s.segmentOf(entry.Producer)
-	}
-	return state, r.s.acknowledge(ctx, end, entry.Last, ack)
+	return state, r.durability.acknowledgeStored(ctx, end, entry.First, entry.Last, ack)
 }
 
-func (r requestFinder) findInChain(ctx context.Context, chain segment.Chain, term segment.Term, entry *requestEntry, parts []*requestPart) {
-	parts = slices.DeleteFunc(slices.Clone(parts), (*requestPart).decided)
-	if !entry.place(parts) {
-		r.searchParts(ctx, chain, entry, parts)
-	}
-	for _, p := range parts {
-		p.decide(chain, term)
-	}
-}
-
-// earlierEntry is a request's entry in a closed chain, with the parts whose streams were in that chain.
-type earlierEntry struct {
-	chain *producerwindow.Ancestor
-	entry requestEntry
-	parts []*requestPart
-}
-
-// earlierEntries returns the oldest epoch first, because a retry stores only what earlier attempts have left.
-func (r requestFinder) earlierEntries(name string, parts []*requestPart) (entries []*earlierEntry) {
-	byChain := map[segment.Chain]*earlierEntry{}
-	for _, p := range parts {
-		for _, found := range r.s.producers.AllAncestorsOf(p.stream, name) {
-			e := byChain[found.Ancestor.Chain]
-			if e == nil {
-				e = &earlierEntry{chain: found.Ancestor, entry: requestEntry{found.Last}}
-				byChain[found.Ancestor.Chain], entries = e, append(entries, e)
-			}
-			e.parts = append(e.parts, p)
+// durableEntry returns this chain's entry for a request, and the end of its last batch if that was still being written.
+func (r *retryChecker) durableEntry(ctx context.Context, name string) (entry originals.Entry, _ wal.Offset, _ error) {
+	for {
+		last, known, pending := r.carried.producer(name)
+		if !known {
+			entry.ID = name
+			return entry, wal.Offset{}, nil
+		}
+		end, err := r.awaitPending(ctx, pending)
+		if errors.Is(err, errRecheck) {
+			continue
+		}
+		if err != nil {
+			return entry, end, err
+		}
+		if digest, _, current := r.carried.digest(last); current {
+			entry.Producer, entry.Digest = last, digest
+			return entry, end, nil
 		}
 	}
-	slices.SortStableFunc(entries, func(a, b *earlierEntry) int { return int(a.chain.Chain.Epoch) - int(b.chain.Chain.Epoch) })
-	return entries
 }
 
-// retryInRequest returns the original result if q is a batch of its request. The zero Result leaves q
-// to its own producer.
-func (r requestFinder) retryInRequest(ctx context.Context, q *request) (Result, error) {
-	q.inRequest = nil
-	if q.Request == "" {
-		return Result{}, nil
+// requestUnchanged reports whether no batch has joined a request since it was searched. The append lock is held.
+func (r *retryChecker) requestUnchanged(state *requestState) bool {
+	if state == nil {
+		return true
 	}
-	if _, known, _ := r.s.carried.producer(q.Producer.ID); known {
-		return Result{}, nil
-	}
-	part := partOf(q)
-	state, err := r.findParts(ctx, q.requestName(), q.Ack, []*requestPart{part})
-	if err != nil {
-		return Result{}, err
-	}
-	if part.err != nil {
-		return Result{}, part.err
-	}
-	if part.decided() {
-		return r.s.repeated(q, part.stored), nil
-	}
-	q.inRequest = state
-	return Result{}, nil
+	last, _, _ := r.carried.producer(state.entry.ID)
+	return last.First == state.entry.First
 }
 
 // answerRetries removes the members that their request has stored or cannot store, and prepares the others.
@@ -135,11 +111,11 @@ func (w *sharedWrite) answerRetries(ctx context.Context) {
 	if w.request == "" || len(w.members) == 0 {
 		return
 	}
-	s, parts := w.s, make([]*requestPart, len(w.members))
+	parts := make([]*originals.Part, len(w.members))
 	for i := range w.members {
-		parts[i] = partOf(&w.members[i].request)
+		parts[i] = w.members[i].asPart()
 	}
-	state, err := requestFinder{s}.findParts(ctx, w.request, w.ack, parts)
+	state, err := w.pipeline.retries.findParts(ctx, w.request, w.ack, parts)
 	if err != nil {
 		w.failAll(err)
 		return
@@ -149,13 +125,13 @@ func (w *sharedWrite) answerRetries(ctx context.Context) {
 		return
 	}
 	// A single append takes one entry either way, and its own answers any retry without a search.
-	state.joins = len(w.members) > 1 && s.producers.SharesEntries()
+	state.joins = len(w.members) > 1 && w.pipeline.retries.window.SharesEntries()
 	first := &w.members[0]
 	entry := first.Producer.ID
 	if state.joins {
 		entry = w.request
 	}
-	if err := s.admitEntry(first.stream, entry); err != nil {
+	if err := w.pipeline.retries.admitEntry(first.stream, entry); err != nil {
 		w.failAll(err)
 		return
 	}
@@ -164,31 +140,39 @@ func (w *sharedWrite) answerRetries(ctx context.Context) {
 	}
 }
 
-func (w *sharedWrite) removeDecided(ctx context.Context, parts []*requestPart) {
-	var notOwner error // see confirmRefusal
-	if i := slices.IndexFunc(parts, func(p *requestPart) bool { return errors.Is(p.err, ErrSequence) }); i >= 0 {
-		notOwner = w.s.confirmOwner(ctx, parts[i].stream)
-	}
+// removeDecided sets the result or error of the members that are not new, and removes them.
+func (w *sharedWrite) removeDecided(ctx context.Context, parts []*originals.Part) {
+	notOwner := w.confirmRefusals(ctx, parts)
 	all := w.members
 	w.members = all[:0]
-	for i, p := range parts {
+	for i, part := range parts {
 		m := &all[i]
-		if !p.decided() {
+		original, err := originalOf(part)
+		switch {
+		case err != nil && notOwner != nil:
+			m.of.Err = forStream(notOwner, m.stream)
+		case err != nil:
+			m.of.Err = err
+		case original.Last != 0:
+			m.of.Result, w.repeats = w.pipeline.retries.repeated(&m.request, original), append(w.repeats, m.of)
+		default:
 			w.members = append(w.members, *m)
 			continue
 		}
 		m.unstamp()
 		w.bytes -= m.size
-		switch {
-		case p.err == nil:
-			m.of.Result, w.repeats = w.s.repeated(&m.request, p.stored), append(w.repeats, m.of)
-		case notOwner != nil:
-			m.of.Err = forStream(notOwner, m.stream)
-		default:
-			m.of.Err = p.err
-		}
 	}
 	clear(all[len(w.members):])
+}
+
+// confirmRefusals checks the shard's owner once if any part is out of sequence; see confirmRefusal.
+func (w *sharedWrite) confirmRefusals(ctx context.Context, parts []*originals.Part) error {
+	for _, part := range parts {
+		if _, err := originalOf(part); errors.Is(err, ErrSequence) {
+			return w.pipeline.shard.confirmOwner(ctx, part.Stream)
+		}
+	}
+	return nil
 }
 
 func (w *sharedWrite) failAll(err error) {

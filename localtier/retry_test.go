@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/strandline/strandline/localtier/internal/salvage"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -136,7 +137,7 @@ func TestSalvageFailsIfItsSequenceHasOtherRows(t *testing.T) {
 	w := newWorld(t, 1)
 	a := w.open("a")
 	w.mustAppend(a, "s", AckLocal, "row")
-	producer := salvagePrefix + a.shards[0].wal.State().UUID.String()
+	producer := salvage.ProducerPrefix + a.shards[0].wal.State().UUID.String()
 	abandon(t, a)
 	w.mustClose(w.open("b", steal))
 	a = w.open("a")

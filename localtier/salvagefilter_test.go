@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/streams/forgotten"
+	"github.com/strandline/strandline/localtier/internal/salvage"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -220,7 +221,7 @@ func TestSalvageStoresNoRowTwiceIfAStreamIsDeletedBetweenRuns(t *testing.T) {
 			if err != nil && !errors.Is(err, context.Canceled) {
 				f.Fatal(err)
 			}
-			progress, _ := filepath.Glob(filepath.Join(a.dir, quarantineDir, "*", progressFile))
+			progress, _ := filepath.Glob(filepath.Join(a.dir, quarantineDir, "*", salvage.ProgressFile))
 			noError(f.T, os.Remove(progress[0])) // as after a crash
 			f.remove("s")
 			f.salvage(a, b, SalvageOptions{})

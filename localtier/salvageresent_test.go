@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/localtier/internal/salvage"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -107,7 +108,7 @@ func TestSalvageOfDeletedRowsSkipsResentAppends(t *testing.T) {
 
 func TestSalvageReadsOnlyUntilItKnows(t *testing.T) {
 	t.Parallel()
-	const later = resentPage + 2
+	const later = salvage.ResentPage + 2
 	for name, c := range map[string]struct {
 		producer       string
 		first          sentAppend

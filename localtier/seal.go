@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/objstore"
 )
@@ -25,24 +24,13 @@ func (c Config) forBuckets(stores objstore.Set, compacted bool) Config {
 	return c
 }
 
-// waitOf returns what an acknowledgement currently waits for.
-func (s *shardLog) waitOf(ack Ack) sealing.Wait {
-	switch {
-	case ack == AckMirrored && s.mirrorTable.Known() == mirrortable.Enabled:
-		return sealing.ForMirror
-	case ack == AckMirrored, ack == AckShared:
-		return sealing.ForUpload
-	}
-	return sealing.ForDisk
-}
-
 // writeDelay is how long a Kafka batch may wait to share its fsync, with the seal or with its client's next batches.
-func (s *shardLog) writeDelay(q *request) time.Duration {
+func (p *appendPipeline) writeDelay(q *request) time.Duration {
 	switch {
 	case !q.partition.Produced():
-	case q.partition.Burst != nil && s.sealer.Window() <= sealing.ShortWindow:
+	case q.partition.Burst != nil && p.sealer.Window() <= sealing.ShortWindow:
 		return DefaultSharedWindow / 2
-	case s.waitOf(q.Ack) == sealing.ForUpload && s.sealer.Window() <= sealing.ShortWindow:
+	case p.durability.waitOf(q.Ack) == sealing.ForUpload && p.sealer.Window() <= sealing.ShortWindow:
 		return sealing.MaxGather
 	case q.partition.More:
 		return 2 * time.Millisecond

@@ -39,11 +39,11 @@ func TestReadShard(t *testing.T) {
 	w.mustAppend(a, "x", AckLocal, "a", "b")
 	w.mustAppend(a, "y", AckLocal, "c")
 	// A system record, as nothing writes yet.
-	_, queued, err := s.enqueue(t.Context(), &request{stream: segment.AuditStream(0)}, [][]segment.Row{{{Payload: []byte("audit")}}}, 100)
+	queued, err := s.appends.enqueue(t.Context(), &request{stream: segment.AuditStream(0)}, [][]segment.Row{{{Payload: []byte("audit")}}}, 100)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := queued.last.Wait(t.Context()); err != nil {
+	if _, err := queued.ticket.Wait(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	w.mustAppend(a, "x", AckLocal, "d")

@@ -2,6 +2,7 @@ package localtier
 
 import (
 	"context"
+	"errors"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/segment"
@@ -39,9 +40,45 @@ func (v shardView) RereadChain(ctx context.Context) (fatal bool, _ error) {
 }
 
 func (v shardView) SegmentOf(row segment.Seq) segment.ID {
-	return v.s.segmentOf(segment.Producer{First: row, Last: row})
+	return v.s.durability.segmentOf(row, row)
 }
 
 func (v shardView) WaitShared(ctx context.Context, id segment.ID) error {
-	return v.s.waitShared(ctx, id)
+	return v.s.durability.waitShared(ctx, id)
+}
+
+func (v shardView) LocalSpan() (first, next segment.Seq) {
+	v.s.index.settle()
+	return v.s.index.span()
+}
+
+func (v shardView) LastLocal(ctx context.Context, stream string, from segment.Seq) (segment.Seq, segment.ID, error) {
+	return v.s.lastLocal(ctx, stream, from)
+}
+
+func (v shardView) Queued(stream string) <-chan struct{} { return v.s.index.pending.find(stream) }
+
+func (v shardView) PinAbsorbed(ctx context.Context) (context.Context, error) {
+	return v.s.rollback.pinAbsorbed(ctx)
+}
+
+func (v shardView) ReadRows(ctx context.Context, stream string, from, to segment.Seq, visit func(segment.Row)) (local bool, _ error) {
+	err := v.s.read(ctx, stream, from, to, func(_ string, row segment.Row) bool {
+		visit(row)
+		return true
+	})
+	if _, gone := errors.AsType[*NotLocalError](err); gone {
+		return false, nil
+	}
+	return true, err
+}
+
+func (v shardView) ReadFrames(ctx context.Context, stream string, from, to segment.Seq, visit func(*segment.Frame) bool) (segment.Seq, error) {
+	r := v.s.reader(stream, from, to)
+	r.yieldFrame = visit
+	err := v.s.readWith(ctx, r, nil)
+	if gone, ok := errors.AsType[*NotLocalError](err); ok {
+		return gone.First, err
+	}
+	return 0, err
 }

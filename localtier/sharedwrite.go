@@ -7,19 +7,20 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/strandline/strandline/localtier/internal/salvage"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
 
-// sharedWrite takes appends of one frame each through the steps of a single append, and does the
+// sharedWrite takes appends of one frame each through the steps of the appendPipeline, and does the
 // steps that concern the whole shard once. It runs between beginAppend and endAppend.
 type sharedWrite struct {
-	s       *shardLog
-	ack     Ack
-	now     int64 // for rows without a time
-	members []writeMember
-	bytes   int64
-	rows    int
+	pipeline *appendPipeline
+	ack      Ack
+	now      int64 // for rows without a time
+	members  []writeMember
+	bytes    int64
+	rows     int
 
 	request string          // the name of the members' Request, if they have one
 	repeats []*StreamAppend // that an earlier attempt of it has stored
@@ -38,12 +39,12 @@ func (m *writeMember) last() segment.Seq { return m.first + segment.Seq(len(m.ro
 
 var sharedWrites sync.Pool
 
-func newSharedWrite(s *shardLog, ack Ack, appends int) *sharedWrite {
+func newSharedWrite(p *appendPipeline, ack Ack, appends int) *sharedWrite {
 	w, ok := sharedWrites.Get().(*sharedWrite)
 	if !ok {
 		w = new(sharedWrite)
 	}
-	w.s, w.ack, w.now, w.members = s, ack, s.now().UnixNano(), slices.Grow(w.members, appends)
+	w.pipeline, w.ack, w.now, w.members = p, ack, p.Now().UnixNano(), slices.Grow(w.members, appends)
 	return w
 }
 
@@ -68,16 +69,21 @@ func (w *sharedWrite) add(ctx context.Context, a *StreamAppend) bool {
 	return true
 }
 
+// prepare classifies and measures a member. It reports false if the append must wait or may be refused.
 func (w *sharedWrite) prepare(ctx context.Context, m *writeMember) bool {
 	var one [1][]segment.Row
 	frames, size, err := cutFrames(one[:0], m.stream, m.rows)
-	if m.Producer.ID != "" {
-		size += producerBytes
-	}
-	if err != nil || len(m.rows) == 0 || !fitsOneFrame(frames, size) || size > 2*w.s.segmentBytes() {
+	if err != nil {
 		return false
 	}
-	if m.IfLast != "" || w.s.overdue.holds(&m.request) || !w.ordinaryStream(ctx, &m.request) || !w.ordinaryProducer(&m.request) {
+	if m.needsOneFrame() {
+		size += producerBytes
+	}
+	if fits := len(m.rows) > 0 && fitsOneFrame(frames, size) && size <= w.pipeline.admission.maxQueued(); !fits {
+		return false
+	}
+	mustWait := m.IfLast != "" || w.pipeline.overdue.holds(&m.request)
+	if mustWait || !w.ordinaryStream(ctx, &m.request) || !w.ordinaryProducer(&m.request) {
 		return false
 	}
 	m.size = size
@@ -88,10 +94,10 @@ func (w *sharedWrite) prepare(ctx context.Context, m *writeMember) bool {
 
 // ordinaryStream rules out partitions and rows with their attributes, which can need the catalog.
 func (w *sharedWrite) ordinaryStream(ctx context.Context, q *request) bool {
-	if w.s.partitions.MayQuery(q.stream, q.rows) {
+	if w.pipeline.partitions.MayQuery(q.stream, q.rows) {
 		return false
 	}
-	return w.s.classify(ctx, q) == nil && q.partition == nil
+	return w.pipeline.classify(ctx, q) == nil && q.partition == nil
 }
 
 // ordinaryProducer reports whether this chain's producer table alone decides if q is new.
@@ -99,43 +105,47 @@ func (w *sharedWrite) ordinaryProducer(q *request) bool {
 	if q.Producer.ID == "" {
 		return true
 	}
-	if isSalvage(q.Producer) || w.s.producers.Ready(q.Producer.ID) != nil || !w.ordinaryEntry(q) {
+	if salvage.IsProducer(q.Producer.ID) || w.pipeline.retries.window.Ready(q.Producer.ID) != nil || !w.ordinaryEntry(q) {
 		return false
 	}
-	if _, salvaged := w.s.aliases.aliasFor(q); salvaged {
+	if _, salvaged := w.pipeline.salvage.AliasFor(&q.salvage, q.attempt()); salvaged {
 		return false
 	}
-	ancestor, _ := w.s.ancestorToCheck(q)
+	ancestor, _ := w.pipeline.retries.ancestorToCheck(q)
 	return ancestor == nil
 }
 
 // ordinaryEntry leaves the window's limit to answerRetries if there is a request, since that may be a retry.
 func (w *sharedWrite) ordinaryEntry(q *request) bool {
 	if w.request == "" {
-		return w.s.producers.Admit(q.stream, q.Producer.ID) == nil
+		return w.pipeline.retries.window.Admit(q.stream, q.Producer.ID) == nil
 	}
-	_, hasOwnEntry, _ := w.s.carried.producer(q.Producer.ID)
+	hasOwnEntry := w.pipeline.retries.knows(q.Producer.ID)
 	return !hasOwnEntry
 }
 
-func (w *sharedWrite) trace(ctx context.Context) (context.Context, func(error)) {
+// describe returns the write's trace step.
+func (w *sharedWrite) describe() Traced {
 	t := Traced{Step: TraceAppend, Rows: w.rows}
-	switch len(w.members) {
-	case 0:
-		return ctx, untraced
-	case 1:
+	if len(w.members) == 1 {
 		t.Stream = w.members[0].stream
 	}
-	return w.s.traced(ctx, t)
+	return t
 }
 
-// commit queues the members. It removes and returns those that the shard did not accept.
-func (w *sharedWrite) commit(ctx context.Context) (refused []*StreamAppend) {
-	for again := true; again; {
+// enqueue takes the members through the steps from deduplicate to enqueue. It removes and returns those
+// that the shard did not accept.
+func (w *sharedWrite) enqueue(ctx context.Context) []*StreamAppend {
+	for {
 		w.answerRetries(ctx)
-		admitted := len(w.members) > 0 && w.s.refusal() == nil && w.s.pressure(w.s.now(), w.bytes) == nil
-		again = admitted && !w.enqueue(ctx)
+		// After any other error, the members find out by themselves why they were refused.
+		if err := w.tryEnqueue(ctx); !errors.Is(err, errRecheck) {
+			return w.removeRefused(ctx)
+		}
 	}
+}
+
+func (w *sharedWrite) removeRefused(ctx context.Context) (refused []*StreamAppend) {
 	for i := range w.members {
 		if m := &w.members[i]; m.ticket == (wal.Ticket{}) {
 			m.unstamp()
@@ -153,28 +163,31 @@ func (w *sharedWrite) commit(ctx context.Context) (refused []*StreamAppend) {
 	return refused
 }
 
-// enqueue returns false, and queues nothing, if another attempt of the request has stored rows meanwhile.
-func (w *sharedWrite) enqueue(ctx context.Context) bool {
-	s := w.s
-	s.acks.Retry(ctx)
-	s.number.Lock()
-	defer s.number.Unlock()
-	if ctx.Err() != nil || s.unstall() != nil {
-		return true
+// tryEnqueue queues nothing if it fails. errRecheck means that another attempt of the request has stored rows meanwhile.
+func (w *sharedWrite) tryEnqueue(ctx context.Context) error {
+	if len(w.members) == 0 {
+		return nil
 	}
-	if !(requestFinder{s}).requestUnchanged(w.members[0].inRequest) {
-		return false
+	p := w.pipeline
+	if err := p.admission.admitBytes(w.bytes); err != nil {
+		return err
 	}
-	s.wal.Together(func() {
+	if err := p.lock(ctx); err != nil {
+		return err
+	}
+	defer p.sequencer.unlock()
+	if !p.retries.requestUnchanged(w.members[0].inRequest) {
+		return errRecheck
+	}
+	p.WAL().Together(func() {
 		for i := range w.members {
 			m := &w.members[i]
-			first, queued, err := s.enqueueLocked(ctx, &m.request, [][]segment.Row{m.rows}, m.size)
-			if err == nil {
-				m.first, m.ticket = first, queued.last
+			if queued, err := p.enqueueLocked(ctx, &m.request, [][]segment.Row{m.rows}, m.size); err == nil {
+				m.first, m.ticket = queued.first, queued.ticket
 			}
 		}
 	})
-	return true
+	return nil
 }
 
 var errNoneAcknowledged = errors.New("no append was acknowledged")
@@ -182,7 +195,7 @@ var errNoneAcknowledged = errors.New("no append was acknowledged")
 // acknowledge sets the members' results, calls endAppend, and returns one of the errors. Members in
 // different segments have different writes, and only the later one may fail. The last write comes
 // first, so that its upload or mirroring is requested at once.
-func (w *sharedWrite) acknowledge(ctx context.Context) (failure error) {
+func (w *sharedWrite) acknowledge(ctx context.Context, auto *autoShard) (failure error) {
 	outcome := errNoneAcknowledged
 	if len(w.repeats) > 0 {
 		outcome = nil
@@ -198,14 +211,14 @@ func (w *sharedWrite) acknowledge(ctx context.Context) (failure error) {
 			outcome = nil
 		}
 		if err == nil && !last.pending() {
-			w.s.overdue.finished(w.ack, last.last())
+			w.pipeline.overdue.finished(w.ack, last.last())
 		}
 		for i := from; i < len(rest); i++ {
 			rest[i].of.Err = err
 		}
 		rest = rest[:from]
 	}
-	outcome = w.s.auto.endAppend(ctx, w.ack, outcome)
+	outcome = auto.endAppend(ctx, w.ack, outcome)
 	if outcome != nil {
 		for _, a := range w.repeats {
 			a.Result, a.Err, failure = Result{}, outcome, outcome
@@ -219,7 +232,7 @@ func (w *sharedWrite) acknowledge(ctx context.Context) (failure error) {
 			failure = m.of.Err
 			continue
 		}
-		m.of.Result = w.s.result(m.first, m.last())
+		m.of.Result = resultIn(w.pipeline.Env, m.first, m.last())
 		m.of.Result.Pending = m.pending()
 	}
 	return failure
@@ -229,16 +242,16 @@ func (w *sharedWrite) acknowledge(ctx context.Context) (failure error) {
 func (w *sharedWrite) await(ctx context.Context, members []writeMember) error {
 	first, last := members[0].first, &members[len(members)-1]
 	rows := int(last.last() - first + 1)
-	end, err := w.s.awaitCommit(ctx, last.ticket, first, rows)
+	end, err := w.pipeline.durability.awaitCommit(ctx, last.ticket, first, last.last())
 	if err != nil {
 		return err
 	}
 	if !slices.ContainsFunc(members, func(m writeMember) bool { return !m.pending() }) {
 		return nil
 	}
-	noteCaller(w.s, w.ack, end.Segment, rows)
+	w.pipeline.durability.noteCaller(w.ack, end.Segment, rows)
 	if w.ack == AckMirrored {
-		return w.s.mirror.WaitAll(ctx, end.Segment, last.last(), int64(len(members)))
+		return w.pipeline.mirror.WaitAll(ctx, end.Segment, last.last(), int64(len(members)))
 	}
-	return w.s.acknowledge(ctx, end, last.last(), w.ack)
+	return w.pipeline.durability.acknowledge(ctx, end, last.last(), w.ack)
 }

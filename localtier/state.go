@@ -70,7 +70,7 @@ func (s *shardLog) begin(row catalog.ChainRow, absorbed segment.ID, local []wal.
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s.snapshots.raise(row.Condemned)
-	s.pauses.mayBeDeleted(row.NextSeq)
+	s.conditions.Begin(row.NextSeq)
 	early := p.sealed // sealed by age since the log was opened; maybe not in local
 	p.row, p.absorbed, p.sealed = row, absorbed, nil
 	p.sealedBytes.Store(0)

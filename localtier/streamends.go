@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 
+	"github.com/strandline/strandline/localtier/internal/condition"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -17,9 +19,9 @@ func (w *Writer) StreamEnds(ctx context.Context, shard segment.Shard, from segme
 		return nil, 0, err
 	}
 	if s.visible.indexLags() {
-		s.number.Lock() // its holder is about to queue those rows in the index
+		s.sequencer.mu.Lock() // its holder is about to queue those rows in the index
 		s.index.settle()
-		s.number.Unlock()
+		s.sequencer.mu.Unlock()
 	}
 	if _, next, err = s.localSpan(); err != nil {
 		return nil, 0, err
@@ -59,4 +61,26 @@ func (s *shardLog) streamEndsBefore(ctx context.Context, from, next segment.Seq)
 		seq = v.next
 	}
 	return ends, nil
+}
+
+// lastLocal returns a stream's last durable row and its segment, or 0 if it is before from.
+func (s *shardLog) lastLocal(ctx context.Context, stream string, from segment.Seq) (segment.Seq, segment.ID, error) {
+	h := s.index.holds.begin()
+	defer h.end()
+	for _, end := s.index.span(); end > from; {
+		v, err := s.index.look(ctx, end-1, stream, h)
+		if errors.Is(err, errNotHere) && s.chainRow().NextSeq >= end {
+			return 0, 0, condition.ErrMoved // absorbed and unlinked meanwhile
+		}
+		if err != nil {
+			return 0, 0, fmt.Errorf("read the end of stream %q: %w", stream, err)
+		}
+		if v.chain.n > 0 {
+			if last := v.end(int(v.chain.last)) - 1; last >= from {
+				return last, v.id, nil
+			}
+		}
+		end = v.base
+	}
+	return 0, 0, nil
 }

@@ -7,11 +7,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/localtier/internal/condition"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -108,39 +107,26 @@ func (p *streamPause) apply(ctx context.Context, logs []*shardLog) (shards []seg
 	return shards, release, nil
 }
 
-// streamPauses has the pauses of one shard. They stay under the shard's number lock, so that an
+// streamPauses has the pauses of one shard. They stay under the shard's append lock, so that an
 // append is either numbered before a pause begins or sees it.
 type streamPauses struct {
-	number *sync.Mutex
-	active []*streamPause
-	ended  atomic.Uint64
-
-	chainRow  func() catalog.ChainRow
-	undeleted atomic.Uint64 // see undeletedFrom
+	mu         *sync.Mutex // the append lock
+	active     []*streamPause
+	conditions *condition.Checker
 }
-
-// undeletedFrom returns a seq from which no row belongs to a deleted stream, unless that stream is
-// paused. A delete covers only published rows, and while the shard has an owner, it needs a pause.
-func (s *streamPauses) undeletedFrom() segment.Seq { return segment.Seq(s.undeleted.Load()) }
-
-// mayBeDeleted takes the end of the published rows, when the term begins and when a pause ends.
-func (s *streamPauses) mayBeDeleted(before segment.Seq) { s.undeleted.Store(uint64(before)) }
-
-// endedCount changes whenever a stream may have been deleted. It needs no lock.
-func (s *streamPauses) endedCount() uint64 { return s.ended.Load() }
 
 // begin first waits for the end of every pause that overlaps p.
 func (s *streamPauses) begin(ctx context.Context, p *streamPause) error {
 	for {
-		s.number.Lock()
+		s.mu.Lock()
 		i := slices.IndexFunc(s.active, p.overlaps)
 		if i < 0 {
 			s.active = append(s.active, p)
-			s.number.Unlock()
+			s.mu.Unlock()
 			return nil
 		}
 		ended := s.active[i].ended
-		s.number.Unlock()
+		s.mu.Unlock()
 		if err := awaitClosed(ctx, ended); err != nil {
 			return err
 		}
@@ -148,14 +134,13 @@ func (s *streamPauses) begin(ctx context.Context, p *streamPause) error {
 }
 
 func (s *streamPauses) end(p *streamPause) {
-	s.number.Lock()
-	defer s.number.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.active = slices.DeleteFunc(s.active, func(other *streamPause) bool { return other == p })
-	s.mayBeDeleted(s.chainRow().NextSeq) // first, because a condition reads it after endedCount
-	s.ended.Add(1)
+	s.conditions.NotePauseEnded()
 }
 
-// check is called with the number lock held.
+// check is called with the append lock held.
 func (s *streamPauses) check(q *request) error {
 	for _, p := range s.active {
 		if p.covers(q.stream) {
@@ -179,11 +164,11 @@ func (s *shardLog) publishPaused(ctx context.Context, p *streamPause) error {
 		}
 		id, err := s.lastUnpublished(ctx, p)
 		switch {
-		case errors.Is(err, errTipMoved), errors.Is(err, errNotHere): // published meanwhile
+		case errors.Is(err, condition.ErrMoved), errors.Is(err, errNotHere): // published meanwhile
 		case err != nil || id == 0:
 			return err
 		default:
-			return s.waitShared(ctx, id)
+			return s.durability.waitShared(ctx, id)
 		}
 	}
 }

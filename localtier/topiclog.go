@@ -42,45 +42,6 @@ func (l topicLog) route(ctx context.Context, stream string) (*partitions.Shard, 
 	return s.partitions, s.unreadableNow()
 }
 
-func (l topicLog) Import(ctx context.Context, stream string, in topic.Imported) (_ topic.Pending, err error) {
-	if err := l.check(ctx, stream); err != nil {
-		return nil, err
-	}
-	s, err := l.w.beginAppend(ctx, stream, AckShared)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = s.auto.endAppend(ctx, AckShared, err) }()
-	wait, err := s.placeImport(ctx, stream, in)
-	if err != nil {
-		return nil, err
-	}
-	return startPending(ctx, placement{offset: in.From, time: topic.NoTimestamp, wait: wait}), nil
-}
-
-// placeImport queues a barrier, a start or frames.
-func (s *shardLog) placeImport(ctx context.Context, stream string, in topic.Imported) (wait func(context.Context) error, _ error) {
-	switch frames, err := partitions.CutImport(stream, in); {
-	case err != nil:
-		return nil, asInvalid(err)
-	case in.From == in.To:
-		barrier := partitions.NewImport(stream, in.From, nil, in.Closed)
-		_, _, err = s.enqueueImport(ctx, barrier, 0)
-		return func(ctx context.Context) error { return s.partitions.AwaitBarrier(ctx, barrier) }, err
-	case in.Trimmed:
-		start := partitions.NewStart(stream, in)
-		if _, _, err := s.enqueueImport(ctx, start, 0); err != nil {
-			return nil, err
-		}
-		return s.partitions.SaveStart(ctx, start), nil
-	default:
-		job := &importJob{s: s, stream: stream, closed: in.Closed, frames: frames}
-		err = job.run(ctx)
-		job.frames = nil // the wait must not keep the records in memory
-		return job.wait, err
-	}
-}
-
 func (l topicLog) End(ctx context.Context, stream string) (topic.End, error) {
 	s, err := l.route(ctx, stream)
 	if err != nil {

@@ -156,22 +156,12 @@ func (w *Writer) finishEpoch(ctx context.Context, state catalog.TopologyState) {
 // refuseEpoch ends appends: what was numbered before is sealed by the flush that follows,
 // and nothing is numbered behind it.
 func (s *shardLog) refuseEpoch(why *EpochError) {
-	s.shut(why)
+	s.sequencer.shut(why)
 	p := &s.progress
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.epoch = why
 	p.broadcast()
-}
-
-// shut refuses whatever is not numbered yet. Until then an append that was admitted before
-// the end could be numbered behind the last seal.
-func (s *shardLog) shut(why error) {
-	s.number.Lock()
-	defer s.number.Unlock()
-	if s.shutBy == nil {
-		s.shutBy = why
-	}
 }
 
 // letEpochGo publishes what is here and releases the lease, until that worked, the shard

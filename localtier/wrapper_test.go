@@ -1,11 +1,14 @@
 package localtier
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/localtier/internal/originals"
+	"github.com/strandline/strandline/localtier/internal/producers"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -29,9 +32,11 @@ func TestChecksSurviveAWrapper(t *testing.T) {
 		t.Errorf("protected rows expired up to %d (%v)", w.chain(0).WatermarkSeq, err)
 	}
 
-	retry := comparison{q: &request{stream: "s", rows: []segment.Row{{Payload: []byte("other")}}}, last: segment.Producer{First: 1, Last: 1}, from: 1}
-	if err := a.shard(0).compareShared(ctx, 1, &retry); retry.same() || err != nil {
-		t.Errorf("a retry with other rows counts as equal: %t (%v)", retry.same(), err)
+	s := a.shard(0)
+	finder := originals.NewFinder(s.newEnv(), withoutLocalRows{shardView{s}}, s.producers)
+	retry := producers.Attempt{Stream: "s", Rows: []segment.Row{{Payload: []byte("other")}}}
+	if same, err := finder.SameRows(ctx, retry, 1, segment.Producer{First: 1, Last: 1}); same || err != nil {
+		t.Errorf("a retry with other rows counts as equal: %t (%v)", same, err)
 	}
 
 	_, err = a.CreateConsumer(ctx, 0, "c", 0)
@@ -43,4 +48,11 @@ func TestChecksSurviveAWrapper(t *testing.T) {
 		t.Errorf("pulled %d rows (%v)", len(rows), err)
 	}
 	must(a.Close(ctx))
+}
+
+// withoutLocalRows makes a comparison read the bucket.
+type withoutLocalRows struct{ originals.Shard }
+
+func (withoutLocalRows) ReadRows(context.Context, string, segment.Seq, segment.Seq, func(segment.Row)) (bool, error) {
+	return false, nil
 }

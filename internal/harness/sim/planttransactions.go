@@ -112,7 +112,7 @@ func transactionPlants() []Plant {
 		plant("offsets are not journaled", ruleAtomic, misreading(".listOutcomes", `"partitions":`, `"partitions":{},"other":`), rebuilt, unmirrored),
 		plant("a rebuild restores a commit without its rows", ruleAtomic, inMirror(func(m mirrortable.Store) mirrortable.Store { return seemsEmpty{m} }), rebuilt, uploadsLate),
 		plant("an unknown transaction has committed", ruleAborted, withoutVoids(reader), rebuilt, unmirrored),
-		plant("salvage appends uncommitted rows", ruleAborted, withoutVoids("(*salvageTopics).committed"), rebuilt, uploadsLate),
+		plant("salvage appends uncommitted rows", ruleAborted, withoutVoids("(*topicRules).committed"), rebuilt, uploadsLate),
 		plant("a failover reuses numbers", ruleAtomic, above(func(c catalog.Catalog) catalog.Catalog { return sameSession{c} }), uploadsLate, failsOver),
 		plant("a failover is taken for a restart", ruleUnreported, func(cfg *Config) { cfg.Hooks.SameTimelineIn = "lostcommits.Read" }, uploadsLate, failsOver, losesWriter),
 		plant("a commit overlooks lost rows", ruleAtomic, func(cfg *Config) {

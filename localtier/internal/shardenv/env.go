@@ -1,6 +1,7 @@
 package shardenv
 
 import (
+	"errors"
 	"log/slog"
 	"time"
 
@@ -42,3 +43,6 @@ type Env struct {
 func (e *Env) Holder() stranded.Holder {
 	return stranded.Holder{Epoch: e.Chain.Epoch, Shard: e.Chain.Shard, Writer: e.Owner(), Address: e.Address, Term: e.Term()}
 }
+
+// ErrInvalid is localtier.ErrInvalid.
+var ErrInvalid = errors.New("invalid request")

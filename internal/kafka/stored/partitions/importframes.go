@@ -17,6 +17,11 @@ const (
 	mergedBytes = 64 << 10
 )
 
+// IsImported reports whether a frame has records that an importer has copied.
+func IsImported(stream, producer string) bool {
+	return producer == ImportProducer && topic.PrefixOf(stream) != ""
+}
+
 // ImportFrame is consecutive offsets of an import: rows, or a hole if it has none.
 type ImportFrame struct {
 	From, To int64

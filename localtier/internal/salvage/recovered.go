@@ -1,4 +1,4 @@
-package localtier
+package salvage
 
 import (
 	"context"
@@ -23,8 +23,8 @@ type recoveredRows struct {
 
 type seqRange struct{ first, last segment.Seq }
 
-func findRecovered(ctx context.Context, cat catalog.Catalog, chain segment.Chain, left []leftOver) (r recoveredRows, _ error) {
-	slots, err := slotsOf(ctx, cat, chain, left)
+func findRecovered(ctx context.Context, cat catalog.Catalog, chain segment.Chain, left []Segment) (r recoveredRows, _ error) {
+	slots, err := SlotsOf(ctx, cat, chain, left)
 	if err != nil {
 		return r, err
 	}

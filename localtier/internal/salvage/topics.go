@@ -1,4 +1,4 @@
-package localtier
+package salvage
 
 import (
 	"context"
@@ -17,9 +17,9 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// salvageTopics applies Kafka's rules to quarantined rows: which of them are committed, and which
+// topicRules applies Kafka's rules to quarantined rows: which of them are committed, and which
 // partitions are compacted. The rest of salvage treats a partition like any other stream.
-type salvageTopics struct {
+type topicRules struct {
 	cat      catalog.Catalog // nil if the salvage has none
 	classes  objstore.Classes
 	prefix   topic.PrefixCache
@@ -28,7 +28,7 @@ type salvageTopics struct {
 }
 
 // committed reports whether a frame belongs to no Kafka transaction, or to one whose commit is proven.
-func (t *salvageTopics) committed(ctx context.Context, f *leftFrame) (bool, error) {
+func (t *topicRules) committed(ctx context.Context, f *leftFrame) (bool, error) {
 	n := txn.Number(records.TransactionIn(f.Rows[0].Txn))
 	if n == 0 || topic.PrefixOf(f.Stream) == "" {
 		return true, nil
@@ -53,7 +53,7 @@ func (t *salvageTopics) committed(ctx context.Context, f *leftFrame) (bool, erro
 }
 
 // compactedSince reports whether a stream is a partition that is compacted now, or was cleaned after the fork.
-func (t *salvageTopics) compactedSince(ctx context.Context, stream string, fork segment.Pos) (bool, error) {
+func (t *topicRules) compactedSince(ctx context.Context, stream string, fork segment.Pos) (bool, error) {
 	prefix := topic.PrefixOf(stream)
 	if prefix == "" {
 		return false, nil
@@ -75,7 +75,7 @@ func (t *salvageTopics) compactedSince(ctx context.Context, stream string, fork 
 
 // cleanedSince finds the gaps of a topic that is no longer compacted. They can hide a resent copy
 // of a quarantined row, which must not come back after the row that replaced it.
-func (t *salvageTopics) cleanedSince(ctx context.Context, name, stream string, fork segment.Pos) (bool, error) {
+func (t *topicRules) cleanedSince(ctx context.Context, name, stream string, fork segment.Pos) (bool, error) {
 	if was, err := topic.WasCompacted(ctx, t.cat, name); err != nil || !was {
 		return false, err // aborted rows leave gaps in any topic
 	}
@@ -104,7 +104,7 @@ func (t *salvageTopics) cleanedSince(ctx context.Context, name, stream string, f
 // firstWithGap returns the key of the first ref that has a gap from a position on, or that cannot be read.
 // A ref's codec does not tell, because its chunk can also have earlier gaps and imported holes.
 // The gaps of erased rows do not count, since they are no sign of compaction.
-func (t *salvageTopics) firstWithGap(ctx context.Context, refs []catalog.Ref, from segment.Pos) (key string, _ error) {
+func (t *topicRules) firstWithGap(ctx context.Context, refs []catalog.Ref, from segment.Pos) (key string, _ error) {
 	for i := range refs {
 		ref := &refs[i]
 		if !ref.Codec.HasGaps() {
@@ -131,7 +131,7 @@ func (t *salvageTopics) firstWithGap(ctx context.Context, refs []catalog.Ref, fr
 	return "", nil
 }
 
-func (t *salvageTopics) erasedIn(ctx context.Context, ref *catalog.Ref) (erasure.Seqs, error) {
+func (t *topicRules) erasedIn(ctx context.Context, ref *catalog.Ref) (erasure.Seqs, error) {
 	if t.erasures == nil {
 		t.erasures = erasure.NewCache(t.cat)
 	}

@@ -1,4 +1,4 @@
-package localtier
+package salvage
 
 import (
 	"context"
@@ -16,8 +16,8 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// salvageFilter finds the quarantined rows that were deleted after they were written.
-type salvageFilter struct {
+// deleteFilter finds the quarantined rows that were deleted after they were written.
+type deleteFilter struct {
 	cat   catalog.Catalog
 	chain segment.Chain
 	// fork is where the log continued without the directory's rows. They were all acknowledged
@@ -34,9 +34,9 @@ type salvageFilter struct {
 	searches  *erasure.Searches
 }
 
-func newSalvageFilter(ctx context.Context, cat catalog.Catalog, classes objstore.Classes, chain segment.Chain, left []leftOver) (*salvageFilter, error) {
+func newDeleteFilter(ctx context.Context, cat catalog.Catalog, classes objstore.Classes, chain segment.Chain, left []Segment) (*deleteFilter, error) {
 	firstLeft := left[0].Base
-	f := &salvageFilter{cat: cat, fork: segment.Pos{Epoch: chain.Epoch, Seq: firstLeft}, sent: map[string]bool{}, kept: map[string]bool{}}
+	f := &deleteFilter{cat: cat, fork: segment.Pos{Epoch: chain.Epoch, Seq: firstLeft}, sent: map[string]bool{}, kept: map[string]bool{}}
 	f.passed = map[string]bool{}
 	f.chain, f.earliest = chain, f.fork
 	searches, err := erasure.LoadSearches(ctx, cat)
@@ -61,7 +61,7 @@ func newSalvageFilter(ctx context.Context, cat catalog.Catalog, classes objstore
 		return nil, err
 	}
 	// The rows of a slot that a rebuild could not read are still part of the chain's history, unless a later term wrote it.
-	lost, err := lostSlotRows(ctx, cat, row)
+	lost, err := LostSlots(ctx, cat, row)
 	hole := slices.IndexFunc(lost, func(r catalog.SlotRow) bool { return firstLeft < r.Next })
 	if err != nil || hole < 0 {
 		return f, err
@@ -105,14 +105,14 @@ func isFence(ctx context.Context, cat catalog.Catalog, classes objstore.Classes,
 	return slot.Footer.Slot.Fence, nil
 }
 
-func (f *salvageFilter) noteSent(stream string) {
+func (f *deleteFilter) noteSent(stream string) {
 	if f != nil {
 		f.sent[stream], f.kept[stream] = true, true
 	}
 }
 
 // check returns the frame's stream, and how many of the frame's first rows are deleted.
-func (f *salvageFilter) check(ctx context.Context, frame *leftFrame) (_ catalog.Stream, deleted int, _ error) {
+func (f *deleteFilter) check(ctx context.Context, frame *leftFrame) (_ catalog.Stream, deleted int, _ error) {
 	s, all, err := deletedSince(ctx, f.cat, frame.Stream, f.fork, frame.of.Term)
 	if err != nil {
 		return s, 0, err
@@ -128,7 +128,7 @@ func (f *salvageFilter) check(ctx context.Context, frame *leftFrame) (_ catalog.
 }
 
 // applyCutoffs extends a frame's deleted rows by the recorded trims by offset and by time.
-func (f *salvageFilter) applyCutoffs(ctx context.Context, frame *leftFrame, deleted int) (int, error) {
+func (f *deleteFilter) applyCutoffs(ctx context.Context, frame *leftFrame, deleted int) (int, error) {
 	if f.kept[frame.Stream] && !mayHaveOffsets(frame.Stream) {
 		return deleted, nil
 	}
@@ -157,9 +157,9 @@ func (f *salvageFilter) applyCutoffs(ctx context.Context, frame *leftFrame, dele
 }
 
 // uncertain returns the skipped streams for which no delete or trim is recorded by name or prefix.
-func (f *salvageFilter) uncertain(ctx context.Context, skipped skippedRows, left []leftOver) (streams []string, _ error) {
+func (f *deleteFilter) uncertain(ctx context.Context, skipped skippedRows, left []Segment) (streams []string, _ error) {
 	for _, stream := range slices.Sorted(maps.Keys(skipped)) {
-		s, d, err := recordedDeletes(ctx, f.cat, stream)
+		s, d, err := RecordedDeletes(ctx, f.cat, stream)
 		if err != nil {
 			return nil, err
 		}
@@ -180,8 +180,8 @@ func (f *salvageFilter) uncertain(ctx context.Context, skipped skippedRows, left
 	return streams, nil
 }
 
-// recordedDeletes returns a stream, with the LiveFrom it had if it was forgotten, and its deletes.
-func recordedDeletes(ctx context.Context, cat catalog.Catalog, stream string) (catalog.Stream, stranded.Deleted, error) {
+// RecordedDeletes returns a stream, with the LiveFrom it had if it was forgotten, and its deletes.
+func RecordedDeletes(ctx context.Context, cat catalog.Catalog, stream string) (catalog.Stream, stranded.Deleted, error) {
 	s, err := cat.Stream(ctx, stream)
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return s, stranded.Deleted{}, fmt.Errorf("check whether the stream was deleted: %w", err)
@@ -195,7 +195,7 @@ func recordedDeletes(ctx context.Context, cat catalog.Catalog, stream string) (c
 
 // deletedSince reports whether a delete or trim covers all of a term's rows that were stranded from fork on.
 func deletedSince(ctx context.Context, cat catalog.Catalog, stream string, fork segment.Pos, term segment.Term) (catalog.Stream, bool, error) {
-	s, d, err := recordedDeletes(ctx, cat, stream)
+	s, d, err := RecordedDeletes(ctx, cat, stream)
 	if all := fork.Less(s.LiveFrom) || d.Covers(fork, term); err != nil || all {
 		return s, all, err
 	}
@@ -229,7 +229,7 @@ func hasRowBefore(ctx context.Context, cat catalog.Catalog, stream string, fork 
 }
 
 // warn adds any warning to result, before the first rows that a stream gets.
-func (f *salvageFilter) warn(ctx context.Context, stream string, s *catalog.Stream, result *SalvageResult) error {
+func (f *deleteFilter) warn(ctx context.Context, stream string, s *catalog.Stream, result *Result) error {
 	if f.sent[stream] {
 		return nil
 	}
@@ -248,4 +248,14 @@ func (f *salvageFilter) warn(ctx context.Context, stream string, s *catalog.Stre
 		result.Recreated = append(result.Recreated, s.Name)
 	}
 	return nil
+}
+
+// withoutErased removes the rows of a frame that were erased from the log. Only a row before the
+// fork can have been: it was published, and its slot was lost later. Later positions belong to other rows.
+func (f *deleteFilter) withoutErased(frame *leftFrame, rows []segment.Row) []segment.Row {
+	erased := f.mask.Of(frame.Stream)
+	if !erased.Overlaps(frame.First, min(frame.Last(), f.fork.Seq-1)) {
+		return rows
+	}
+	return slices.DeleteFunc(slices.Clone(rows), func(row segment.Row) bool { return row.Seq < f.fork.Seq && erased.Has(row.Seq) })
 }

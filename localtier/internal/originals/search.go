@@ -1,4 +1,4 @@
-package localtier
+package originals
 
 import (
 	"context"
@@ -21,27 +21,26 @@ const (
 	searchPage = 64
 )
 
-// ErrRetryUnverifiable means that the append's request is known, but the rows that would show whether
-// it included this stream are deleted. Nothing was appended. It matches ErrSequence.
-var ErrRetryUnverifiable = fmt.Errorf("%w: the stream's rows from the time of the earlier request are deleted", ErrSequence)
+// errDeleted means that the rows which would show whether a stream has a batch are deleted.
+var errDeleted = errors.New("the rows are deleted")
 
 // searchParts reads each part's stream within the range of a request's entry.
-func (r requestFinder) searchParts(ctx context.Context, chain segment.Chain, entry *requestEntry, parts []*requestPart) {
+func (f *Finder) searchParts(ctx context.Context, chain segment.Chain, entry *Entry, parts []*Part) {
 	var g errgroup.Group
 	g.SetLimit(partSearches)
 	for _, p := range parts {
 		search := batchSearch{
-			s: r.s, chain: chain, stream: p.stream, producer: namespace.InRequest(entry.ID, p.producer.ID), from: entry.start(), to: entry.Last, rows: p.rows,
+			finder: f, chain: chain, stream: p.Stream, producer: namespace.InRequest(entry.ID, p.Producer), from: entry.start(), to: entry.Last, rows: p.Rows,
 		}
-		ctx := wakeup.Of(ctx).Start(ctx, "search "+p.stream)
+		ctx := wakeup.Of(ctx).Start(ctx, "search "+p.Stream)
 		g.Go(func() error {
 			switch err := search.run(ctx); {
-			case errors.Is(err, ErrRetryUnverifiable):
-				p.unverifiable = err
+			case errors.Is(err, errDeleted):
+				p.Unverifiable = true
 			case err != nil:
-				p.err = fmt.Errorf("check whether stream %q has the rows of an earlier attempt: %w", p.stream, err)
+				p.Err = fmt.Errorf("check whether stream %q has the rows of an earlier attempt: %w", p.Stream, err)
 			}
-			p.batch = search.found
+			p.Batch = search.found
 			return nil
 		})
 	}
@@ -50,7 +49,7 @@ func (r requestFinder) searchParts(ctx context.Context, chain segment.Chain, ent
 
 // batchSearch looks for a producer's batch among a stream's rows from one seq to another.
 type batchSearch struct {
-	s                *shardLog
+	finder           *Finder
 	chain            segment.Chain
 	stream, producer string
 	from, to         segment.Seq
@@ -62,17 +61,20 @@ type batchSearch struct {
 
 // run prefers the disk, which also has rows that are unpublished or were just deleted.
 func (b *batchSearch) run(ctx context.Context) error {
-	if b.chain != b.s.chain {
+	if b.chain != b.finder.env.Chain {
 		return b.inBucket(ctx, b.to)
 	}
 	for from := b.from; ; {
-		err := b.onDisk(ctx, from)
-		if notLocal, ok := errors.AsType[*NotLocalError](err); ok && notLocal.First > from {
-			from = notLocal.First
+		firstLocal, err := b.onDisk(ctx, from)
+		if firstLocal > from {
+			from = firstLocal
 			continue
 		}
-		if err != nil || b.found.First != 0 || from == b.from {
+		if err != nil {
 			return err
+		}
+		if searchedAll := from == b.from; searchedAll || b.found.First != 0 {
+			return nil
 		}
 		return b.inBucket(ctx, min(from-1, b.to))
 	}
@@ -101,45 +103,45 @@ func (b *batchSearch) visit(f *segment.Frame) (more bool, _ error) {
 func (b *batchSearch) checkFound(ref *catalog.Ref) error {
 	if ref.Codec.HasGaps() && b.found.Last-b.found.First+1 < segment.Seq(b.rows) {
 		b.found = segment.Producer{}
-		return ErrRetryUnverifiable
+		return errDeleted
 	}
 	return nil
 }
 
-func (b *batchSearch) onDisk(ctx context.Context, from segment.Seq) error {
+func (b *batchSearch) onDisk(ctx context.Context, from segment.Seq) (firstLocal segment.Seq, _ error) {
 	if from > b.to {
-		return nil
+		return 0, nil
 	}
 	var invalid error
-	r := b.s.reader(b.stream, from, b.to)
-	r.yieldFrame = func(f *segment.Frame) (more bool) {
+	firstLocal, err := b.finder.shard.ReadFrames(ctx, b.stream, from, b.to, func(f *segment.Frame) (more bool) {
 		more, invalid = b.visit(f)
 		return more
-	}
-	return errors.Join(b.s.readWith(ctx, r, nil), invalid)
+	})
+	return firstLocal, errors.Join(err, invalid)
 }
 
 // inBucket takes a batch to be absent only if every row of the stream in the range is live, or
 // marked lost. A retry restores lost rows, but must not bring deleted or erased ones back.
 func (b *batchSearch) inBucket(ctx context.Context, to segment.Seq) error {
-	ctx, err := b.s.rollback.pinAbsorbed(ctx)
+	ctx, err := b.finder.shard.PinAbsorbed(ctx)
 	if err != nil {
 		return err
 	}
 	epoch, deleted := b.chain.Epoch, false
 	page := catalog.PlanRequest{Stream: b.stream, From: segment.Pos{Epoch: epoch, Seq: b.from}, To: segment.Pos{Epoch: epoch, Seq: to}, Limit: searchPage}
 	for more := true; more; {
-		plan, err := planWithForgotten(ctx, b.s, b.s.catalog, page)
+		plan, err := b.finder.plan(ctx, page)
 		if err != nil {
 			return err
 		}
 		more, deleted = plan.More, deleted || page.From.Less(plan.LiveFrom)
 		for i := range plan.Refs {
 			ref := &plan.Refs[i]
-			if page.From = ref.LastPos().Next(); ref.Kind == catalog.RefLost {
+			page.From = ref.LastPos().Next()
+			if ref.Kind == catalog.RefLost {
 				continue
 			}
-			err := slotread.EachFrame(ctx, b.s.classes, ref, max(b.from, ref.First), min(to, ref.Last), b.visit)
+			err := slotread.EachFrame(ctx, b.finder.env.Classes, ref, max(b.from, ref.First), min(to, ref.Last), b.visit)
 			if err != nil {
 				return err
 			}
@@ -149,7 +151,7 @@ func (b *batchSearch) inBucket(ctx context.Context, to segment.Seq) error {
 		}
 	}
 	if deleted || b.sawGap {
-		return ErrRetryUnverifiable
+		return errDeleted
 	}
 	return nil
 }

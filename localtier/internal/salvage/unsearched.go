@@ -1,4 +1,4 @@
-package localtier
+package salvage
 
 import (
 	"context"
@@ -6,16 +6,14 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/google/uuid"
-
 	"github.com/strandline/strandline/segment"
 )
 
-// ErrUnsearched means that salvage has left out rows that an erasure could not search; see SalvageResult.Unsearched.
+// ErrUnsearched means that salvage has left out rows that an erasure could not search.
 var ErrUnsearched = errors.New("an erasure could not search some of the rows, so they were not appended")
 
-// isUnsearched reports whether an erasure of a frame's stream followed the frame, and could not read it (I17).
-func (f *salvageFilter) isUnsearched(frame *leftFrame) bool {
+// isUnsearched reports whether an erasure of a frame's stream followed the frame, and could not read it.
+func (f *deleteFilter) isUnsearched(frame *leftFrame) bool {
 	for _, search := range f.searches.Of(frame.Stream) {
 		unpublished := frame.Last() >= f.earliest.Seq
 		if search.Follows(f.chain, frame.of.Term) && (unpublished || search.Epoch > f.chain.Epoch) {
@@ -31,13 +29,8 @@ func (f *salvageFilter) isUnsearched(frame *leftFrame) bool {
 	return !until.IsZero() && slices.ContainsFunc(frame.Rows, func(row segment.Row) bool { return row.Time <= until.UnixNano() })
 }
 
-// asUnsearched is the producer that sends the rows that an earlier run refused.
-func (f *leftFrame) asUnsearched() Producer {
-	return Producer{ID: salvagePrefix + uuid.NewSHA1(f.of.UUID, []byte("unsearched")).String(), Sequence: f.ordinal}
-}
-
 // refuseUnsearched leaves rows to sendRefused. So that a stream's rows stay in order, that includes all after a refused one.
-func (j *salvageJob) refuseUnsearched(f *leftFrame, rows []segment.Row, as Producer) (bool, error) {
+func (j *job) refuseUnsearched(f *leftFrame, rows []segment.Row, as Producer) (bool, error) {
 	unsearched := !j.IncludeUnsearched && j.filter.isUnsearched(f)
 	if as != f.asLive() {
 		if unsearched { // no other producer may pass the frame
@@ -61,16 +54,12 @@ func (j *salvageJob) refuseUnsearched(f *leftFrame, rows []segment.Row, as Produ
 		return true, nil
 	}
 	// The usual producer is about to pass the frame. After a crash, that would look as if it were stored.
-	return true, j.storeUnsearched()
-}
-
-func (j *salvageJob) storeUnsearched() error {
-	return j.unsearched.store(j.FS, filepath.Join(j.dir, unsearchedFile))
+	return true, j.unsearched.store(j.FS, filepath.Join(j.dir.Path, unsearchedFile))
 }
 
 // sendRefused sends the rows that earlier runs refused, except those that were deleted since.
 // The stored list stays, so that a run after a crash uses the same producer for them.
-func (j *salvageJob) sendRefused(ctx context.Context) error {
+func (j *job) sendRefused(ctx context.Context) error {
 	if err := j.record(ctx); err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package localtier
+package salvage
 
 import (
 	"context"
@@ -19,8 +19,8 @@ import (
 // An append that got no response can be in a quarantine and, once its client has retried it at the
 // next owner, in the log too. Batches keep their producer in the bucket, so salvage can find the retry.
 
-// resentPage is how many refs are planned at once.
-const resentPage = 64
+// ResentPage is how many refs are planned at once.
+const ResentPage = 64
 
 // candidate is a quarantined append with a producer.
 type candidate struct {
@@ -89,7 +89,7 @@ func (e *erasedRetries) explain(producer string, sequence uint64, skipped []cand
 
 // resentFinder finds the quarantined frames that the log has after the fork.
 type resentFinder struct {
-	job      *salvageJob
+	job      *job
 	pending  map[string]candidates // that no search has decided; nil before the first
 	searched map[string]bool
 	// leading and trailing mark, by first seq, the appends with which a producer begins and ends here.
@@ -159,7 +159,7 @@ func (r *resentFinder) originOf(f *leftFrame) (o stranded.SalvageOrigin, ok bool
 }
 
 func (r *resentFinder) collect(_ context.Context, f *leftFrame) error {
-	if f.Producer == "" || r.job.erased.has(&f.Batch) {
+	if f.Producer == "" || r.job.dir.Erased.Has(&f.Batch) {
 		return nil
 	}
 	if r.pending[f.Stream] == nil {
@@ -185,8 +185,8 @@ func (r *resentFinder) search(ctx context.Context, stream string, wanted candida
 		return err
 	}
 	// The filter's fork can be later, if a rebuild found a slot missing here. That may have been the next owner's.
-	from := segment.Pos{Epoch: r.job.filter.fork.Epoch, Seq: r.job.left[0].Base}
-	page := catalog.PlanRequest{Stream: stream, From: from, Limit: resentPage}
+	from := segment.Pos{Epoch: r.job.filter.fork.Epoch, Seq: r.job.dir.Left[0].Base}
+	page := catalog.PlanRequest{Stream: stream, From: from, Limit: ResentPage}
 	failed, incomplete := "", false // the last object that was missing or corrupt
 	retries := &erasedRetries{passed: map[string]uint64{}}
 	for more := true; more && len(wanted) > 0; {

@@ -1,4 +1,4 @@
-package localtier
+package salvage
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/bucket/slotread"
 	"github.com/strandline/strandline/internal/recovery/stranded"
+	"github.com/strandline/strandline/localtier/internal/condition"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -27,7 +28,7 @@ type compactedTarget struct {
 }
 
 // sendInOrder is sendOnce, except that it skips what a compacted partition must not get, and uncommitted, erased and unsearched rows.
-func (j *salvageJob) sendInOrder(ctx context.Context, f *leftFrame, rows []segment.Row, o salvageAppend) error {
+func (j *job) sendInOrder(ctx context.Context, f *leftFrame, rows []segment.Row, o Append) error {
 	skippedEarlier := o.Producer == f.asDeleted()
 	live := j.filter.withoutErased(f, rows)
 	j.masked.add(f.Stream, f.First, len(rows)-len(live))
@@ -74,7 +75,7 @@ func (j *salvageJob) sendInOrder(ctx context.Context, f *leftFrame, rows []segme
 
 // sendCompacted appends rows to a compacted partition, unless they would follow newer ones. It returns
 // how many of them this run or an earlier one has stored.
-func (j *salvageJob) sendCompacted(ctx context.Context, t *compactedTarget, f *leftFrame, rows []segment.Row, o salvageAppend) (stored int, _ error) {
+func (j *job) sendCompacted(ctx context.Context, t *compactedTarget, f *leftFrame, rows []segment.Row, o Append) (stored int, _ error) {
 	if len(rows) == 0 {
 		return 0, nil
 	}
@@ -87,9 +88,9 @@ func (j *salvageJob) sendCompacted(ctx context.Context, t *compactedTarget, f *l
 		return 0, nil
 	}
 	frame := segment.Token{Epoch: j.filter.fork.Epoch, Term: f.of.Term, Seq: f.Last()}
-	o.request.Order = &stranded.SalvageOrder{From: t.from, Frame: frame}
+	o.Request.Order = &stranded.SalvageOrder{From: t.from, Frame: frame}
 	err := j.sendOnce(ctx, f, rows, o)
-	if errors.Is(err, ErrCondition) {
+	if errors.Is(err, condition.ErrMismatch) {
 		t.changed = true
 		return 0, nil
 	}
@@ -106,11 +107,11 @@ func (f *leftFrame) alias() (none Producer) {
 
 // compactedTarget returns the state of a partition whose rows must stay in order, and reads it on the
 // first call. It returns nil for any other stream.
-func (j *salvageJob) compactedTarget(ctx context.Context, stream string) (*compactedTarget, error) {
+func (j *job) compactedTarget(ctx context.Context, stream string) (*compactedTarget, error) {
 	if t, known := j.targets[stream]; known {
 		return t, nil
 	}
-	from := segment.Token{Epoch: j.filter.fork.Epoch, Term: j.left[0].Term, Seq: j.left[0].Base}
+	from := segment.Token{Epoch: j.filter.fork.Epoch, Term: j.dir.Left[0].Term, Seq: j.dir.Left[0].Base}
 	compacted, err := j.topics.compactedSince(ctx, stream, from.Pos())
 	if !compacted {
 		j.targets[stream] = nil
@@ -127,7 +128,7 @@ type ownAppend struct {
 	Producer
 }
 
-func (j *salvageJob) collectOwn(_ context.Context, f *leftFrame) error {
+func (j *job) collectOwn(_ context.Context, f *leftFrame) error {
 	if j.topics.prefix.Get().Has(f.Stream) {
 		for _, p := range []Producer{f.asLive(), f.asDeleted(), f.asUnsearched(), f.alias()} {
 			j.own[ownAppend{f.Stream, p}] = f.Last()
@@ -137,7 +138,7 @@ func (j *salvageJob) collectOwn(_ context.Context, f *leftFrame) error {
 }
 
 // readSinceFork reads up to the first row that no earlier run has appended.
-func (j *salvageJob) readSinceFork(ctx context.Context, stream string, t *compactedTarget) error {
+func (j *job) readSinceFork(ctx context.Context, stream string, t *compactedTarget) error {
 	if j.own == nil {
 		j.own = map[ownAppend]segment.Seq{}
 		// As in resentFinder.has, damage does not hold up the frames before it.
@@ -183,7 +184,7 @@ func hidesRows(plan *catalog.Plan, from segment.Pos) bool {
 }
 
 // readOwn advances t over the quarantine's own frames in a ref.
-func (j *salvageJob) readOwn(ctx context.Context, ref *catalog.Ref, t *compactedTarget) error {
+func (j *job) readOwn(ctx context.Context, ref *catalog.Ref, t *compactedTarget) error {
 	first := ref.First
 	if ref.Epoch == t.from.Epoch {
 		first = max(first, t.from.Seq)
