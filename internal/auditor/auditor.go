@@ -12,8 +12,9 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/absorb"
+	"github.com/strandline/strandline/internal/auditor/cleaner"
+	"github.com/strandline/strandline/internal/auditor/receipts"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/kafka/stored/cleaner"
 	"github.com/strandline/strandline/internal/kafka/stored/relayexpiry"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/objstore"
@@ -77,6 +78,7 @@ type Auditor struct {
 	defective  lastingAlarm
 	repairs    repairs
 	cleaner    *cleaner.Cleaner
+	receipts   *receipts.Checker
 
 	appliedGrace atomic.Int64 // the read grace that applyShorterGrace last ran for
 	deadChanged  atomic.Bool  // a dead-bytes record changed since Summary.Dead was read
@@ -139,6 +141,7 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 	}
 	a.outageSuspected = make(chan struct{}, 1)
 	a.cleaner = a.newCleaner()
+	a.receipts = a.newReceiptChecker()
 	a.relay = relayexpiry.New(relayexpiry.Deps{Catalog: d.Catalog, Classes: d.Classes, Clock: d.Clock, StoreTime: a.storeTime, Delete: a.deleteRelayObjects})
 	a.reaper.AfterProbes = a.recordProbes
 	a.judge = orphan.NewJudge(delayingCatalog{d.Catalog, a}, d.Classes, del)
@@ -153,8 +156,8 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 func (a *Auditor) Summary() Summary {
 	s := a.ledger.snapshot(a.Clock(), 2*a.cfg.BackoffMax)
 	a.stalls.show(&s)
-	s.Cleaning, s.Receipts = a.cleaner.Totals(), a.cleaner.Receipts()
-	s.PartialReceipts = a.cleaner.PartialReceipts()
+	s.Cleaning, s.Receipts = a.cleaner.Totals(), a.receipts.Totals()
+	s.PartialReceipts = a.receipts.Partial()
 	s.Lost = len(a.lostKeys())
 	s.Versioned, s.Expiring = a.versioning.enabled.count(), a.expiring.count()
 	s.Budget = a.Budget.summary()

@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/auditor/cleaner"
+	"github.com/strandline/strandline/internal/auditor/oldcopies"
+	"github.com/strandline/strandline/internal/auditor/receipts"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
-	"github.com/strandline/strandline/internal/kafka/stored/cleaner"
 	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/objstore"
@@ -31,9 +33,15 @@ func (a *Auditor) newCleaner() *cleaner.Cleaner {
 		Period:       a.cfg.CleanEvery + a.cfg.Interval,
 		TombstoneLag: a.cfg.GCMaxAge,
 		KeyBytes:     a.cfg.CleanKeyBytes,
-		Concurrency:  a.cfg.Concurrency,
 		Backoff:      a.cfg.Backoff,
 		BackoffMax:   a.cfg.BackoffMax,
+	})
+}
+
+func (a *Auditor) newReceiptChecker() *receipts.Checker {
+	return receipts.New(receipts.Deps{
+		Catalog: a.Catalog, Classes: a.Classes, Monitor: a.monitor, Logger: a.Logger, Clock: a.Clock,
+		Concurrency: a.cfg.Concurrency,
 	})
 }
 
@@ -61,16 +69,20 @@ func (a *Auditor) cleanWithin(d time.Duration) {
 
 // checkReceiptsSoon makes the pending receipts due, and reports whether there are any.
 func (a *Auditor) checkReceiptsSoon() bool {
-	if a.cleaner.Receipts().Pending == 0 {
+	if a.receipts.Totals().Pending == 0 {
 		return false
 	}
-	a.cleaner.CheckReceiptsSoon()
+	a.receipts.CheckSoon()
 	a.lookAgain(&a.cleanedAt)
 	return true
 }
 
-// cleanerHost implements cleaner.Host, which documents its methods.
+// cleanerHost implements cleaner.Host and receipts.Host, which document its methods.
 type cleanerHost struct{ *Auditor }
+
+func (h cleanerHost) CheckReceipts(ctx context.Context) (worked int, within time.Duration) {
+	return h.receipts.Run(ctx, h)
+}
 
 func (h cleanerHost) Drain(ctx context.Context, c segment.Chain, through segment.ID) (outputs int, _ error) {
 	for range maxBatches {
@@ -108,14 +120,14 @@ func (h cleanerHost) ChargeRead(ctx context.Context, bytes int64) error {
 	return h.Budget.Spend(ctx, bytes, 1)
 }
 
-func (h cleanerHost) CheckBuckets(ctx context.Context) (buckets []cleaner.Bucket) {
+func (h cleanerHost) CheckBuckets(ctx context.Context) (buckets []receipts.Bucket) {
 	for _, class := range slices.Sorted(maps.Keys(h.Classes)) {
 		for _, store := range h.Classes[class] {
-			if slices.ContainsFunc(buckets, func(b cleaner.Bucket) bool { return b.Name == store.Name() }) {
+			if slices.ContainsFunc(buckets, func(b receipts.Bucket) bool { return b.Name == store.Name() }) {
 				continue
 			}
 			found, err := h.checkVersions(ctx, store)
-			b := cleaner.Bucket{Name: store.Name(), Versioned: found.kept, Accepted: h.cfg.AcceptVersioned, Detail: found.detail}
+			b := receipts.Bucket{Name: store.Name(), Versioned: found.kept, Accepted: h.cfg.AcceptVersioned, Detail: found.detail}
 			if err != nil && !found.kept {
 				b.Err = err
 				h.Logger.Warn("could not check a bucket for pending receipts", "store", b.Name, "error", err)
@@ -162,7 +174,7 @@ func (h cleanerHost) ExpireMirrorKeys(ctx context.Context, keys []string) ([]str
 func (h cleanerHost) CheckClocks(ctx context.Context) error {
 	err := h.guard.still(ctx)
 	if errors.Is(err, errHeld) {
-		return fmt.Errorf("%w: %w", cleaner.ErrHeld, err)
+		return fmt.Errorf("%w: %w", oldcopies.ErrHeld, err)
 	}
 	return err
 }

@@ -5,7 +5,8 @@
 //	settle        chains with standing slots, batch by batch until idle
 //	pack-merge    packs of one generation into one of the next
 //	tail-fill     what follows a stream's tail object into that
-//	clean         replaced rows out of compacted topics (cleaning.go runs internal/kafka/stored/cleaner)
+//	clean         removes replaced, aborted and erased rows, and completes receipts
+//	              (cleaning.go runs the packages cleaner and receipts)
 //	gc            live rows out of objects that are mostly dead
 //	reclaim       chains without an owner: what their retention gives up; and of every
 //	              chain, the refs below a raised watermark

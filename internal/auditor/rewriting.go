@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/auditor/cleaner"
 	"github.com/strandline/strandline/internal/base/printable"
-	"github.com/strandline/strandline/internal/kafka/stored/cleaner"
 	"github.com/strandline/strandline/settle"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/auditor/cleaner"
 	"github.com/strandline/strandline/internal/catalog/dbsession"
-	"github.com/strandline/strandline/internal/kafka/stored/cleaner"
 )
 
 // dutySession is the database session in which a duty works. It is cached, so that an idle pass
@@ -107,6 +107,7 @@ func (a *Auditor) resetSchedule(d catalog.Duty) {
 	case cleaner.Duty:
 		a.lookAgain(&a.cleanedAt)
 		a.cleaner.Reset()
+		a.receipts.Reset()
 	case catalog.DutyGC:
 		a.lookAgain(&a.reviewed)
 		a.appliedGrace.Store(0)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/auditor"
-	"github.com/strandline/strandline/internal/kafka/stored/cleaner"
+	"github.com/strandline/strandline/internal/auditor/cleaner"
 	"github.com/strandline/strandline/orphan"
 	"github.com/strandline/strandline/reap"
 )

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/kafka/stored/cleaner"
+	"github.com/strandline/strandline/internal/auditor/cleaner"
 	"github.com/strandline/strandline/localtier"
 )
 

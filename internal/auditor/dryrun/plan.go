@@ -3,7 +3,7 @@ package dryrun
 import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/auditor"
-	"github.com/strandline/strandline/internal/kafka/stored/cleaner"
+	"github.com/strandline/strandline/internal/auditor/cleaner"
 	"github.com/strandline/strandline/segment"
 )
 

@@ -37,7 +37,7 @@ func TestOnlyListedCoreFilesImportKafkaState(t *testing.T) {
 		}
 		importing[file] = slices.ContainsFunc(importsOf(t, file), isKafkaState)
 		if importing[file] && !slices.Contains(kafkaImporters, file) {
-			t.Errorf("%s imports Kafka's state; move the rule to internal/kafka/stored/partitions or internal/kafka/stored/cleaner", file)
+			t.Errorf("%s imports Kafka's state; move the rule to internal/kafka/stored/partitions or internal/auditor/cleaner", file)
 		}
 	}
 	for _, file := range kafkaImporters {

@@ -40,7 +40,7 @@ var layers = map[string]layer{
 	"shardparts": {"localtier/internal", "segment objstore catalog absorb wal partitions state storage base"},
 	"wal":        {"localtier/wal", "segment base"},
 	"core": { // deletes, expiry, cleaning and cursors, for the auditor and the broker
-		folders: "internal/streams/streamops internal/kafka/stored/cleaner internal/kafka/stored/relayexpiry",
+		folders: "internal/streams/streamops internal/auditor/cleaner internal/auditor/oldcopies internal/kafka/stored/relayexpiry",
 		imports: "segment objstore catalog absorb coldload partitions state storage base",
 	},
 	"reap":       {"reap", "segment objstore catalog absorb probe orphan state storage base"},

@@ -11,5 +11,6 @@
 // A reader's view is at most Lease old, and an erasure waits for Wait before it is acknowledged.
 // An unreadable head or page fails reads with catalog.ErrCorrupt.
 //
-// The package neither searches rows nor rewrites objects.
+// The package neither searches rows nor rewrites objects. internal/auditor/cleaner removes the bytes,
+// and internal/auditor/receipts completes the receipts.
 package erasure

@@ -23,6 +23,9 @@ const (
 // CheckTime is what a deadline allows for an auditor's own work, besides the graces.
 func CheckTime(readGrace time.Duration) time.Duration { return max(readGrace/4, leastCheckTime) }
 
+// CheckEvery is how often an auditor checks the pending receipts. It is at most half of CheckTime.
+func CheckEvery(readGrace time.Duration) time.Duration { return readGrace / 8 }
+
 // RemovalTime is how long rows can stay in a bucket once their rewrite is due. It allows for the
 // three read graces after which a slot is deleted.
 func RemovalTime(readGrace time.Duration) time.Duration { return 3*readGrace + CheckTime(readGrace) }

@@ -4,20 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/auditor/oldcopies"
 	"github.com/strandline/strandline/internal/bucket/objread"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
-
-// listedPerPartition is how many of all stream objects are worth listing to save one partition's request.
-const listedPerPartition = 250
 
 // copySearch looks for uncleaned copies of the rows before tombstones. It lists the bucket, as a
 // rebuild does, because a catalog that has lost commits does not know every object.
@@ -94,14 +91,14 @@ func (s *shardPass) listCopies(ctx context.Context, streams, packs map[string]bo
 	if err != nil {
 		return nil, err
 	}
-	if objects, err = listUnder(ctx, set.First(), streams, packs); err != nil {
+	if objects, err = oldcopies.List(ctx, set.First(), streams, packs); err != nil {
 		return nil, err
 	}
-	tracked, err := trackedKeys(ctx, s.Catalog, sortedPrefixes(streams, packs))
+	tracked, err := oldcopies.TrackedKeys(ctx, s.Catalog, oldcopies.SortedPrefixes(streams, packs))
 	if err != nil {
 		return nil, err
 	}
-	unlisted, err := findUnlisted(ctx, set.First(), tracked, objects)
+	unlisted, err := oldcopies.FindUnlisted(ctx, set.First(), tracked, objects)
 	if err != nil {
 		return nil, err
 	}
@@ -109,49 +106,11 @@ func (s *shardPass) listCopies(ctx context.Context, streams, packs map[string]bo
 	if err := backdateMoved(ctx, set.First(), objects, cleaned, s.copyWindow()); err != nil {
 		return nil, err
 	}
-	sortByKey(objects)
+	oldcopies.SortByKey(objects)
 	return slices.DeleteFunc(objects, func(o objstore.Info) bool {
 		_, err := segment.ParseKey(o.Key) // a rebuild ignores other keys
 		return err != nil
 	}), nil
-}
-
-// listUnder lists some directories of stream objects, and some other prefixes. A directory is that of
-// one stream, or the one above it.
-func listUnder(ctx context.Context, store *objstore.Store, dirs, others map[string]bool) (objects []objstore.Info, _ error) {
-	left, prefixes := listedPerPartition*len(dirs), slices.Sorted(maps.Keys(others))
-	for o, err := range store.List(ctx, segment.ObjPrefix, "") {
-		if err != nil {
-			return nil, err
-		}
-		if left--; left < 0 {
-			objects, prefixes = nil, append(prefixes, slices.Sorted(maps.Keys(dirs))...)
-			break
-		}
-		parts := strings.SplitAfterN(o.Key, "/", 4)
-		if len(parts) == 4 && (dirs[parts[0]+parts[1]] || dirs[strings.TrimSuffix(o.Key, parts[3])]) {
-			objects = append(objects, o)
-		}
-	}
-	for _, prefix := range prefixes {
-		for o, err := range store.List(ctx, prefix, "") {
-			if err != nil {
-				return nil, err
-			}
-			objects = append(objects, o)
-		}
-	}
-	return objects, nil
-}
-
-func sortedPrefixes(dirs, others map[string]bool) []string {
-	prefixes := slices.AppendSeq(slices.Collect(maps.Keys(dirs)), maps.Keys(others))
-	slices.Sort(prefixes)
-	return prefixes
-}
-
-func sortByKey(objects []objstore.Info) {
-	slices.SortFunc(objects, func(a, b objstore.Info) int { return strings.Compare(a.Key, b.Key) })
 }
 
 // check keeps the tombstones that follow an unreferenced chunk of an object.

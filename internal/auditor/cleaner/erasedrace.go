@@ -46,7 +46,7 @@ func (c *Cleaner) ErasesSoon(ctx context.Context) (bool, error) {
 
 // patience returns how long other jobs may wait, or zero if no recent erasure awaits its rewrite.
 func (c *Cleaner) patience(ctx context.Context) (time.Duration, error) {
-	records, err := statetable.GetStates(ctx, c.Catalog, []string{erasure.HeadKey, erasedKey})
+	records, err := statetable.GetStates(ctx, c.Catalog, []string{erasure.HeadKey, erasure.ProgressKey})
 	if err != nil {
 		return 0, err
 	}
@@ -54,11 +54,11 @@ func (c *Cleaner) patience(ctx context.Context) (time.Duration, error) {
 	if err := statetable.Decode(records[erasure.HeadKey], &head); err != nil {
 		return 0, err
 	}
-	var progress erasedProgress
-	if err := statetable.Decode(records[erasedKey], &progress); err != nil {
+	var progress erasure.Progress
+	if err := statetable.Decode(records[erasure.ProgressKey], &progress); err != nil {
 		return 0, err
 	}
-	if progress.done() >= head.Serial {
+	if progress.Done() >= head.Serial {
 		return 0, nil
 	}
 	settings, err := c.Catalog.Settings(ctx)

@@ -1,4 +1,4 @@
-package cleaner
+package receipts
 
 import (
 	"cmp"
@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/auditor/oldcopies"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/streams/erasure"
@@ -26,11 +27,8 @@ const (
 	recountEvery = time.Hour
 )
 
-// checkEvery is half of what a receipt's deadline allows beyond its three read graces.
-func checkEvery(readGrace time.Duration) time.Duration { return readGrace / 8 }
-
-// receiptsMemory only saves work.
-type receiptsMemory struct {
+// memory only saves work.
+type memory struct {
 	next time.Time // when all receipts are checked together, and the buckets may be listed again
 	byID map[string]*receiptMemory
 	// recount is when the partial receipts are counted again. It is zero once the pending ones have changed.
@@ -50,40 +48,40 @@ type receiptMemory struct {
 
 // receiptRound is one check of the receipts that are due.
 type receiptRound struct {
-	*shardPass // for the clock and the graces; it has no partitions
-	scheduled  bool
-	buckets    []Bucket // for the receipts that wait only for versioning
-	batch      []*receiptCheck
-	targets    int
-	prune      bool
-	totals     erasure.Totals
-	pending    map[string]bool
-	listings   prefixListings
+	*pass
+	scheduled bool
+	buckets   []Bucket // for the receipts that wait only for versioning
+	batch     []*receiptCheck
+	targets   int
+	prune     bool
+	totals    erasure.Totals
+	pending   map[string]bool
+	listings  prefixListings
 }
 
 // checkReceipts completes the receipts of whose rows no bucket has a copy, and stores the reasons of the others.
 func (c *pass) checkReceipts(ctx context.Context) error {
-	m := &c.memory.receipts
-	r := &receiptRound{shardPass: &shardPass{pass: c}, scheduled: c.until(m.next) <= 0, pending: map[string]bool{}}
-	tasks, err := erasure.Tasks(ctx, c.state, "")
+	m := &c.memory
+	r := &receiptRound{pass: c, scheduled: c.until(m.next) <= 0, pending: map[string]bool{}}
+	tasks, err := erasure.Tasks(ctx, c.Catalog, "")
 	if err != nil {
 		return err
 	}
 	if len(tasks) == 0 {
 		m.keepOnly(nil)
-		c.setReceipts(erasure.Totals{})
+		c.setTotals(erasure.Totals{})
 		c.host.SetError(receiptsItem, nil)
 		return nil
 	}
 	err = r.begin(ctx)
-	if errors.Is(err, ErrHeld) {
+	if errors.Is(err, oldcopies.ErrHeld) {
 		return r.countOnly(ctx)
 	}
 	if err != nil {
 		return err
 	}
 	if r.scheduled {
-		m.next = c.Clock().Add(checkEvery(r.readGrace()))
+		m.next = c.Clock().Add(erasure.CheckEvery(r.readGrace()))
 	}
 	var failures []error
 	for len(tasks) > 0 {
@@ -91,13 +89,13 @@ func (c *pass) checkReceipts(ctx context.Context) error {
 		for i := range tasks {
 			failures = append(failures, r.add(ctx, &tasks[i]))
 		}
-		if tasks, err = erasure.Tasks(ctx, c.state, tasks[len(tasks)-1].ID); err != nil {
+		if tasks, err = erasure.Tasks(ctx, c.Catalog, tasks[len(tasks)-1].ID); err != nil {
 			return err
 		}
 	}
 	failures = append(failures, r.flush(ctx), r.pruneReceipts(ctx))
 	m.keepOnly(r.pending)
-	c.setReceipts(r.totals)
+	c.setTotals(r.totals)
 	if err := errors.Join(failures...); err != nil {
 		return err
 	}
@@ -108,7 +106,7 @@ func (c *pass) checkReceipts(ctx context.Context) error {
 }
 
 // keepOnly forgets the receipts that are no longer pending.
-func (m *receiptsMemory) keepOnly(pending map[string]bool) {
+func (m *memory) keepOnly(pending map[string]bool) {
 	before := len(m.byID)
 	maps.DeleteFunc(m.byID, func(id string, _ *receiptMemory) bool { return !pending[id] })
 	if len(m.byID) < before {
@@ -118,26 +116,26 @@ func (m *receiptsMemory) keepOnly(pending map[string]bool) {
 
 // countPartial reads every receipt, so it does that only if one can have become partial or ceased to be.
 func (c *pass) countPartial(ctx context.Context) error {
-	m := &c.memory.receipts
+	m := &c.memory
 	if c.until(m.recount) > 0 {
 		return nil
 	}
-	partial, err := erasure.CountPartial(ctx, c.state)
+	partial, err := erasure.CountPartial(ctx, c.Catalog)
 	if err != nil {
 		return err
 	}
 	m.recount = c.Clock().Add(recountEvery)
-	c.partialReceipts.Store(int64(partial))
+	c.partial.Store(int64(partial))
 	return nil
 }
 
 // countOnly keeps the alert for overdue receipts working while deletes are suspended.
 func (r *receiptRound) countOnly(ctx context.Context) error {
-	totals, err := erasure.CountPending(ctx, r.state, r.timing.Now)
+	totals, err := erasure.CountPending(ctx, r.Catalog, r.now)
 	if err != nil {
 		return err
 	}
-	r.setReceipts(totals)
+	r.setTotals(totals)
 	return nil
 }
 
@@ -145,27 +143,27 @@ func (r *receiptRound) countOnly(ctx context.Context) error {
 func (r *receiptRound) add(ctx context.Context, t *erasure.Task) error {
 	r.count(t, 1)
 	r.pending[t.ID] = true
-	m := r.memory.receipts.byID[t.ID]
+	m := r.memory.byID[t.ID]
 	if m == nil {
 		m = new(receiptMemory)
-		r.memory.receipts.byID[t.ID] = m
-		if r.partialReceipts.Load() > 0 { // it can be one of them
-			r.memory.receipts.recount = time.Time{}
+		r.memory.byID[t.ID] = m
+		if r.partial.Load() > 0 { // it can be one of them
+			r.memory.recount = time.Time{}
 		}
 	}
 	if !t.Accepted {
-		r.passWithin(max(r.until(m.next), r.until(r.memory.receipts.next)))
+		r.passWithin(max(r.until(m.next), r.until(r.memory.next)))
 	}
 	if !r.isDue(t, m) {
 		return nil
 	}
-	if t.Accepted || t.Overdue(r.timing.Now) {
+	if t.Accepted || t.Overdue(r.now) {
 		m.next = r.Clock().Add(r.readGrace())
 	}
 	if r.stillVersioned(ctx, t) {
 		return nil
 	}
-	work, err := t.Work(ctx, r.state)
+	work, err := t.Work(ctx, r.Catalog)
 	if errors.Is(err, catalog.ErrConflict) {
 		return nil // a request or another auditor has changed it
 	}
@@ -188,13 +186,13 @@ func (r *receiptRound) count(t *erasure.Task, n int) {
 		return
 	}
 	r.totals.Pending += n
-	if t.Overdue(r.timing.Now) {
+	if t.Overdue(r.now) {
 		r.totals.Overdue += n
 	}
 }
 
 func (r *receiptRound) isDue(t *erasure.Task, m *receiptMemory) bool {
-	if t.Unfinished && !t.Overdue(r.timing.Now) {
+	if t.Unfinished && !t.Overdue(r.now) {
 		return false // its request may still be running
 	}
 	if t.Checked.IsZero() {
@@ -225,7 +223,7 @@ func (r *receiptRound) flush(ctx context.Context) error {
 	if len(checks) == 0 {
 		return nil
 	}
-	b := &receiptBatch{shardPass: r.shardPass, checks: checks}
+	b := &receiptBatch{pass: r.pass, checks: checks}
 	if err := b.run(ctx, r.scheduled); err != nil {
 		return err
 	}
@@ -241,7 +239,7 @@ func (r *receiptRound) flush(ctx context.Context) error {
 }
 
 func (r *receiptRound) isAbandoned(c *receiptCheck) bool {
-	return c.Unfinished && c.has(reasonNotDeleted) && r.timing.Now.Sub(c.Deadline) > abandonedAfter
+	return c.Unfinished && c.has(reasonNotDeleted) && r.now.Sub(c.Deadline) > abandonedAfter
 }
 
 // storePending writes a receipt that stays pending, if it has changed. The journal need not wait for that.
@@ -250,7 +248,7 @@ func (r *receiptRound) storePending(ctx context.Context, c *receiptCheck) error 
 	if c.unchanged() {
 		return nil
 	}
-	c.Checked = r.timing.Now
+	c.Checked = r.now
 	changes, err := c.Save()
 	if err != nil {
 		return err
@@ -265,7 +263,7 @@ func (r *receiptRound) replace(ctx context.Context, c *receiptCheck, changes []c
 	if err := r.Monitor.Stale(); err != nil {
 		return false, err
 	}
-	_, err := r.state.UpdateState(ctx, changes...)
+	_, err := r.Catalog.UpdateState(ctx, changes...)
 	if errors.Is(err, catalog.ErrConflict) {
 		return false, nil
 	}
@@ -296,8 +294,8 @@ func (r *receiptRound) finish(ctx context.Context, checks []*receiptCheck) error
 	if len(events) == 0 {
 		return errors.Join(failures...)
 	}
-	r.prune, r.memory.receipts.recount = true, time.Time{}
-	r.result.Worked += len(events)
+	r.prune, r.memory.recount = true, time.Time{}
+	r.worked += len(events)
 	r.host.Count("receipts completed", len(events))
 	// BUG: a crash here loses the events, as it does those of any request. The receipts are complete.
 	return errors.Join(append(failures, journal.NewRecorder(r.Catalog).Record(ctx, events))...)
@@ -322,7 +320,7 @@ func (r *receiptRound) complete(ctx context.Context, c *receiptCheck) (stored bo
 }
 
 func (r *receiptRound) drop(ctx context.Context, c *receiptCheck) error {
-	changes, err := c.Drop(ctx, r.state)
+	changes, err := c.Drop(ctx, r.Catalog)
 	if err != nil {
 		return err
 	}
@@ -371,8 +369,8 @@ func (r *receiptRound) pruneReceipts(ctx context.Context) error {
 	if !r.prune {
 		return nil
 	}
-	return r.deleteRecords(ctx, func() ([]catalog.StateChange, error) {
-		changes, withGaps, err := erasure.PreparePrune(ctx, r.state)
+	return journal.PruneState(ctx, r.Catalog, func() ([]catalog.StateChange, error) {
+		changes, withGaps, err := erasure.PreparePrune(ctx, r.Catalog)
 		if err != nil {
 			return nil, err
 		}
@@ -386,26 +384,4 @@ func (r *receiptRound) pruneReceipts(ctx context.Context) error {
 		}
 		return changes, journal.NewRecorder(r.Catalog).Record(ctx, events)
 	})
-}
-
-// deleteRecords applies and journals changes until prepare returns none.
-func (c *pass) deleteRecords(ctx context.Context, prepare func() ([]catalog.StateChange, error)) error {
-	err := journal.BatchRepeatable(ctx, func(ctx context.Context) error {
-		for {
-			changes, err := prepare()
-			if err != nil {
-				return err
-			}
-			if len(changes) == 0 {
-				return nil
-			}
-			if _, err := c.state.UpdateState(ctx, changes...); err != nil {
-				return err
-			}
-		}
-	})
-	if errors.Is(err, catalog.ErrConflict) {
-		return nil // a later pass continues
-	}
-	return err
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/auditor/oldcopies"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
@@ -95,7 +96,7 @@ func (c *pass) removeAborts(ctx context.Context) error {
 	// The pauses within a step double, up to a read grace.
 	c.memory.aborts.next = c.Clock().Add(min(r.timing.Now.Sub(r.Since).Abs(), r.readGrace()))
 	switch {
-	case errors.Is(err, ErrHeld) || ctx.Err() != nil:
+	case errors.Is(err, oldcopies.ErrHeld) || ctx.Err() != nil:
 		return err
 	case err == nil:
 		c.host.SetError(abortsItem, nil)

@@ -1,4 +1,4 @@
-package cleaner
+package receipts
 
 import (
 	"context"
@@ -99,7 +99,7 @@ func (o *suspect) examineChunk(ctx context.Context, chunk *segment.Chunk) error 
 	if err != nil {
 		return err
 	}
-	o.awaitsRewrite = o.awaitsRewrite || erasedBy > o.progress.doneFor(tag)
+	o.awaitsRewrite = o.awaitsRewrite || erasedBy > o.progress.DoneFor(tag)
 	dead := false
 	for _, c := range scopes {
 		isCopy := erasedBy != 0 && erasedBy <= c.work.Serial

@@ -1,4 +1,4 @@
-package cleaner
+package oldcopies
 
 import (
 	"context"
@@ -22,8 +22,8 @@ import (
 // trackedPage is how many intents or markers one query returns.
 const trackedPage = 1000
 
-// findUnlisted returns the tracked objects that exist in a store, but that its listing lacks.
-func findUnlisted(ctx context.Context, store *objstore.Store, tracked map[string]bool, listed []objstore.Info) ([]objstore.Info, error) {
+// FindUnlisted returns the tracked objects that exist in a store, but that its listing lacks.
+func FindUnlisted(ctx context.Context, store *objstore.Store, tracked map[string]bool, listed []objstore.Info) ([]objstore.Info, error) {
 	keys := maps.Clone(tracked)
 	for i := range listed {
 		delete(keys, listed[i].Key)
@@ -43,9 +43,9 @@ func findUnlisted(ctx context.Context, store *objstore.Store, tracked map[string
 	return found, nil
 }
 
-// pendingUploads returns the intents under some sorted prefixes. The store has confirmed the deletion
+// PendingUploads returns the intents under some sorted prefixes. The store has confirmed the deletion
 // of a burned key, so those are left out.
-func pendingUploads(ctx context.Context, cat catalog.Inspector, prefixes []string) ([]catalog.Intent, error) {
+func PendingUploads(ctx context.Context, cat catalog.Inspector, prefixes []string) ([]catalog.Intent, error) {
 	intents, err := rowsUnder(prefixes, func(in catalog.Intent) string { return in.Key }, func(after string) ([]catalog.Intent, error) {
 		return cat.Intents(ctx, after, trackedPage)
 	})
@@ -55,9 +55,9 @@ func pendingUploads(ctx context.Context, cat catalog.Inspector, prefixes []strin
 	return slices.DeleteFunc(intents, func(in catalog.Intent) bool { return in.State == catalog.IntentBurned }), nil
 }
 
-// trackedKeys returns the keys under some sorted prefixes whose objects may have rows that no ref serves.
-func trackedKeys(ctx context.Context, cat catalog.Inspector, prefixes []string) (map[string]bool, error) {
-	intents, err := pendingUploads(ctx, cat, prefixes)
+// TrackedKeys returns the keys under some sorted prefixes whose objects may have rows that no ref serves.
+func TrackedKeys(ctx context.Context, cat catalog.Inspector, prefixes []string) (map[string]bool, error) {
+	intents, err := PendingUploads(ctx, cat, prefixes)
 	if err != nil {
 		return nil, err
 	}

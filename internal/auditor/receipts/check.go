@@ -1,6 +1,7 @@
-package cleaner
+package receipts
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -33,6 +34,13 @@ const (
 
 // maxReasonsPerCode keeps a receipt small, however many objects or buckets are in its way.
 const maxReasonsPerCode = 8
+
+const (
+	// planStreams are planned with one query.
+	planStreams = 250
+	// markerPage is how many markers one query returns.
+	markerPage = 1000
+)
 
 // evictionTime is how long a running writer may keep its copy of a condemned slot. It checks every 5 seconds.
 const evictionTime = 8 * time.Second
@@ -92,9 +100,9 @@ func (c *receiptCheck) unchanged() bool {
 
 // receiptBatch checks several receipts together, so that they share queries and listings.
 type receiptBatch struct {
-	*shardPass
+	*pass
 	checks   []*receiptCheck
-	progress erasedProgress
+	progress erasure.Progress
 	entries  map[chainStream][]erasure.Entry // of the targets, by ascending serial
 	streams  []catalog.Stream                // the targets that the catalog has not forgotten
 }
@@ -133,7 +141,7 @@ func (b *receiptBatch) run(ctx context.Context, maySearch bool) error {
 }
 
 func (b *receiptBatch) loadTargets(ctx context.Context) (err error) {
-	if b.progress, _, err = b.loadErased(ctx); err != nil {
+	if b.progress, _, err = erasure.LoadProgress(ctx, b.Catalog); err != nil {
 		return err
 	}
 	chains, tags := map[segment.Chain][]*receiptCheck{}, map[erasure.Tag]bool{}
@@ -149,7 +157,7 @@ func (b *receiptBatch) loadTargets(ctx context.Context) (err error) {
 	}
 	b.entries = map[chainStream][]erasure.Entry{}
 	for _, chain := range sortedChains(chains) {
-		entries, err := erasure.Entries(ctx, b.state, chain)
+		entries, err := erasure.Entries(ctx, b.Catalog, chain)
 		if err != nil {
 			return err
 		}
@@ -163,7 +171,7 @@ func (b *receiptBatch) loadTargets(ctx context.Context) (err error) {
 		}
 	}
 	if len(tags) > 0 {
-		b.streams, err = b.findTagged(ctx, func(tag erasure.Tag) bool { return tags[tag] })
+		b.streams, err = erasure.FindTagged(ctx, b.Catalog, func(tag erasure.Tag) bool { return tags[tag] })
 	}
 	return err
 }
@@ -189,7 +197,7 @@ func (b *receiptBatch) checkDeleted(ctx context.Context) error {
 			doubtful = append(doubtful, catalog.PlanRequest{Stream: s.Name, Limit: 1})
 		}
 	}
-	for page := range slices.Chunk(doubtful, planPartitions) {
+	for page := range slices.Chunk(doubtful, planStreams) {
 		plans, err := streambatch.PlanStreams(ctx, b.Catalog, page)
 		if err != nil {
 			return err
@@ -227,7 +235,7 @@ func (b *receiptBatch) covering(stream string, at segment.Pos) (checks []*receip
 
 // checkRewritten dates the moment from which no new plan of a job has a receipt's rows.
 func (b *receiptBatch) checkRewritten(ctx context.Context) (err error) {
-	if b.timing.Now, err = b.trustedNow(ctx); err != nil {
+	if b.now, err = b.trustedNow(ctx); err != nil {
 		return err
 	}
 	for _, c := range b.checks {
@@ -236,11 +244,11 @@ func (b *receiptBatch) checkRewritten(ctx context.Context) (err error) {
 			c.Rewritten = time.Time{}
 			continue
 		}
-		verifiedAgain := c.work.Serial > 0 && c.Rewritten.Before(b.progress.Since) && !b.progress.Since.After(b.timing.Now)
-		if c.Rewritten.IsZero() || c.Rewritten.After(b.timing.Now) || verifiedAgain {
-			c.Rewritten = b.timing.Now
+		verifiedAgain := c.work.Serial > 0 && c.Rewritten.Before(b.progress.Since) && !b.progress.Since.After(b.now)
+		if c.Rewritten.IsZero() || c.Rewritten.After(b.now) || verifiedAgain {
+			c.Rewritten = b.now
 		}
-		if len(c.targets) > 0 && b.timing.Now.Before(b.lastUpload(c)) {
+		if len(c.targets) > 0 && b.now.Before(b.lastUpload(c)) {
 			c.wait(reasonUpload, "a compaction that began earlier may upload a copy for one read grace")
 		}
 	}
@@ -296,7 +304,7 @@ func (b *receiptBatch) checkPurges(ctx context.Context) error {
 func (b *receiptBatch) listPurges(ctx context.Context) (named []erasure.Tag, forgotten map[string]bool, _ error) {
 	forgotten = map[string]bool{}
 	for after := ""; ; {
-		markers, err := b.Catalog.MarkersOf(ctx, catalog.DutyPurge, after, trackedPage)
+		markers, err := b.Catalog.MarkersOf(ctx, catalog.DutyPurge, after, markerPage)
 		if err != nil {
 			return nil, nil, fmt.Errorf("list the pending purges: %w", err)
 		}
@@ -354,7 +362,7 @@ func (b *receiptBatch) checkSlots(ctx context.Context) error {
 // waitForWriters gives running writers their evictionTime. A slot is deleted one read grace after it
 // was condemned, so only a shorter grace leaves anything to wait for.
 func (b *receiptBatch) waitForWriters(c *receiptCheck) {
-	remaining, now := evictionTime-b.readGrace(), b.timing.Now
+	remaining, now := evictionTime-b.readGrace(), b.now
 	slotsDeleted := !c.has(reasonSlots) && !c.has(reasonNotDeleted)
 	if remaining <= 0 || len(c.targets) == 0 || !slotsDeleted {
 		c.SlotsDeleted = time.Time{}
@@ -465,14 +473,14 @@ func (b *receiptBatch) needsSearch(c *receiptCheck) bool {
 	}
 	listed := c.memory.listed
 	hasUntracked := slices.ContainsFunc(c.stored.Reasons, func(r erasure.Reason) bool { return r.Code == reasonUntracked })
-	if len(c.reasons) == 0 || listed.IsZero() || hasUntracked || c.Overdue(b.timing.Now) {
+	if len(c.reasons) == 0 || listed.IsZero() || hasUntracked || c.Overdue(b.now) {
 		return true
 	}
 	if c.Rewritten.IsZero() {
 		return false
 	}
 	// A late upload that is found now still leaves by the deadline.
-	if lastUpload := b.lastUpload(c); listed.Before(lastUpload) && !b.timing.Now.Before(lastUpload) {
+	if lastUpload := b.lastUpload(c); listed.Before(lastUpload) && !b.now.Before(lastUpload) {
 		return true
 	}
 	// An object that is current when it is first seen cannot count as an older copy later.
@@ -514,4 +522,17 @@ func (c *receiptCheck) checkBuckets(buckets []Bucket) {
 		}
 	}
 	c.Accepted = accepted && onlyVersioning(c.reasons)
+}
+
+func sortedChains[V any](m map[segment.Chain]V) []segment.Chain {
+	return slices.SortedFunc(maps.Keys(m), func(a, b segment.Chain) int {
+		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Shard, b.Shard))
+	})
+}
+
+func later(a, b segment.Pos) segment.Pos {
+	if a.Less(b) {
+		return b
+	}
+	return a
 }

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/auditor/oldcopies"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/recovery/witness"
-	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -38,8 +38,6 @@ type Config struct {
 	TombstoneLag time.Duration
 	// KeyBytes bounds the memory for keys.
 	KeyBytes int64
-	// Concurrency is how many objects the check of receipts reads at once.
-	Concurrency int
 	// Backoff and BackoffMax bound the pause of a partition that failed.
 	Backoff, BackoffMax time.Duration
 }
@@ -52,12 +50,10 @@ type Cleaner struct {
 	memory memory // only Run uses it
 
 	hasTransactions atomic.Bool
-	partialReceipts atomic.Int64
 
 	mu         sync.Mutex // the fields below
 	lastTotals cleaned.Totals
 	totalsAt   time.Time
-	receipts   erasure.Totals
 	holdUp     holdUp
 }
 
@@ -75,7 +71,6 @@ func (c *Cleaner) Reset() {
 		partitions: map[string]*partitionMemory{},
 		drained:    map[segment.Chain]time.Time{},
 		outcomes:   txn.NewOutcomes(c.Catalog),
-		receipts:   receiptsMemory{byID: map[string]*receiptMemory{}},
 	}
 	c.memory.outcomes.Partial = true
 }
@@ -90,13 +85,13 @@ type Result struct {
 	Within time.Duration
 }
 
-// Run removes erased rows and checks the pending receipts. It then checks the partitions of compacted
-// topics, shard by shard, cleans those that are due, and continues the removal of aborted rows.
+// Run removes erased rows, and lets the host check the receipts. It then checks the partitions of
+// compacted topics, shard by shard, cleans those that are due, and continues the removal of aborted rows.
 func (c *Cleaner) Run(ctx context.Context, host Host) (Result, error) {
 	p := &pass{Cleaner: c, host: host, state: c.Catalog, drained: map[segment.Chain]bool{}}
 	p.runErasures(ctx)
 	err := p.run(ctx)
-	if errors.Is(err, ErrHeld) {
+	if errors.Is(err, oldcopies.ErrHeld) {
 		return p.result, nil // the host has reported it
 	}
 	return p.result, err
@@ -111,30 +106,6 @@ func (c *Cleaner) Totals() cleaned.Totals {
 		t.BehindSeconds += c.Clock().Sub(c.totalsAt).Seconds()
 	}
 	return t
-}
-
-// Receipts counts the pending receipts as a pass last read them.
-func (c *Cleaner) Receipts() erasure.Totals {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.receipts
-}
-
-// PartialReceipts counts those as a pass last read them.
-func (c *Cleaner) PartialReceipts() int { return int(c.partialReceipts.Load()) }
-
-func (c *Cleaner) setReceipts(t erasure.Totals) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.receipts = t
-}
-
-// CheckReceiptsSoon makes the next pass check every pending receipt. It must not overlap Run.
-func (c *Cleaner) CheckReceiptsSoon() {
-	c.memory.receipts.next = time.Time{}
-	for _, m := range c.memory.receipts.byID {
-		m.next = time.Time{}
-	}
 }
 
 func (c *Cleaner) setTotals(t cleaned.Totals) {

@@ -1,6 +1,6 @@
 // Package cleaner removes replaced rows from compacted topics, aborted rows from any topic, and erased
-// rows from any stream. It decides which rows are dead and when they are removed, keeps its progress in
-// the catalog, and completes the receipts of erasures and purges.
+// rows from any stream. It decides which rows are dead and when they are removed, and keeps its progress
+// in the catalog. Package receipts checks that no copy of erased rows remains.
 //
 // It never writes or deletes a data object itself. The auditor calls Cleaner.Run and provides a Host,
 // through which package settle reads and rewrites the rows. Any number of auditors may do so at once.
@@ -13,14 +13,10 @@
 //	plan.go          their refs, after settling the slots that cannot wait
 //	batch.go         the rewrite, and the deadlines of the old copies
 //	tombstones.go    when tombstones expire; oldcopies.go: the search for older values
-//	unlisted.go      the copies that a listing omits
 //	abortround.go    the steps before an abort is forgotten; abortrows.go: its rows
 //	deadrows.go      the rewrite of aborted or erased rows
 //	erased.go        the streams with erased rows; erasedbound.go: dropping their old positions
 //	erasedrace.go    when other jobs wait for that rewrite
-//	receipts.go      when a receipt is checked, and how the result is stored
-//	receiptcheck.go  why it is pending, as far as the catalog shows
-//	receiptsearch.go the listing of every bucket; receiptobject.go: whether an object is a copy
 //	timeouts.go      overdue transactions
 //	compacted.go     the objects that tail-fill leaves to cleaning
 //

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/streams/erasure"
 )
 
@@ -17,7 +18,7 @@ const (
 
 // dropOldPositions applies the bound on the stored positions of erased rows. It keeps those that a
 // ref may still serve, and those that the check of a pending receipt needs.
-func (c *pass) dropOldPositions(ctx context.Context, progress *erasedProgress) error {
+func (c *pass) dropOldPositions(ctx context.Context, progress *erasure.Progress) error {
 	m := &c.memory.erased
 	if c.until(m.nextDrop) > 0 {
 		return nil
@@ -26,11 +27,11 @@ func (c *pass) dropOldPositions(ctx context.Context, progress *erasedProgress) e
 	if err := c.host.CheckClocks(ctx); err != nil {
 		return err
 	}
-	through, err := c.unneededThrough(ctx, progress.done())
+	through, err := c.unneededThrough(ctx, progress.Done())
 	if err != nil {
 		return err
 	}
-	return c.deleteRecords(ctx, func() ([]catalog.StateChange, error) { return erasure.PrepareDrop(ctx, c.state, through) })
+	return journal.PruneState(ctx, c.state, func() ([]catalog.StateChange, error) { return erasure.PrepareDrop(ctx, c.state, through) })
 }
 
 // unneededThrough lowers a serial until its erasure is older than every pending one.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/bucket/objread"
-	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -21,48 +20,9 @@ import (
 const (
 	// erasedItem names this work among the failures of the duty.
 	erasedItem = "erased rows"
-	// erasedKey has the erasedProgress. A rebuild drops it, so every ref that the rebuild chose is verified.
-	erasedKey = statetable.Purge + "~erased"
-	// maxRetried keeps that record below catalog.MaxStateValue.
+	// maxRetried keeps the record of an erasure.Progress below catalog.MaxStateValue.
 	maxRetried = 40_000
 )
-
-// erasedProgress is how far erased rows are replaced with gaps.
-type erasedProgress struct {
-	// Serial is that of the last erasure whose rows no ref serves, except in the streams of Retry.
-	Serial uint64 `json:"serial"`
-	// Retry has the streams, sorted, that are done only up to the serial RetryAfter.
-	Retry      []erasure.Tag `json:"retry,omitempty"`
-	RetryAfter uint64        `json:"retry_after,omitempty"`
-	// Cause is why they failed. Receipts show it, so it names no stream or object.
-	Cause string `json:"cause,omitempty"`
-	// Since is when the record was first written.
-	Since time.Time `json:"since"`
-}
-
-// doneFor returns the serial up to which no ref serves an erased row of a stream.
-func (p *erasedProgress) doneFor(stream erasure.Tag) uint64 {
-	if _, retried := slices.BinarySearch(p.Retry, stream); retried {
-		return p.RetryAfter
-	}
-	return p.Serial
-}
-
-// done returns the serial up to which no ref serves any erased row.
-func (p *erasedProgress) done() uint64 {
-	if len(p.Retry) > 0 {
-		return p.RetryAfter
-	}
-	return p.Serial
-}
-
-func (c *pass) loadErased(ctx context.Context) (p erasedProgress, version int64, _ error) {
-	version, err := statetable.Load(ctx, c.state, erasedKey, &p)
-	if errors.Is(err, catalog.ErrCorrupt) {
-		return erasedProgress{}, catalog.AnyVersion, nil // verifying everything again is always safe
-	}
-	return p, version, err
-}
 
 // erasedMemory only saves work.
 type erasedMemory struct {
@@ -92,15 +52,15 @@ func (c *pass) removeErased(ctx context.Context) error {
 		c.host.SetError(erasedItem, nil)
 		return nil
 	}
-	progress, version, err := c.loadErased(ctx)
+	progress, version, err := erasure.LoadProgress(ctx, c.state)
 	if err != nil {
 		return err
 	}
 	if head.ExceedsBound() {
-		c.reportStep(ctx, erasedItem, c.dropOldPositions(ctx, &progress))
+		c.reportErasing(ctx, c.dropOldPositions(ctx, &progress))
 	}
 	m := &c.memory.erased
-	if progress.done() >= head.Serial {
+	if progress.Done() >= head.Serial {
 		m.failed = pause{}
 		c.host.SetError(erasedItem, nil)
 		return nil
@@ -127,7 +87,7 @@ func (r *erasedRound) pauseAfter(failure error) error {
 	}
 	raced, longest := errors.Is(failure, catalog.ErrConflict), r.cfg.BackoffMax
 	if !objread.IsLost(failure) { // only damage makes a retry download anything twice
-		longest = min(longest, max(checkEvery(r.readGrace()), r.cfg.Backoff))
+		longest = min(longest, max(erasure.CheckEvery(r.readGrace()), r.cfg.Backoff))
 	}
 	wait := objstore.Backoff(m.failed.fails, r.cfg.Backoff, longest, failure)
 	if raced && m.failed.fails < raceRetries {
@@ -143,7 +103,7 @@ func (r *erasedRound) pauseAfter(failure error) error {
 	return failure
 }
 
-func (r *erasedRound) run(ctx context.Context, progress *erasedProgress, serial uint64) error {
+func (r *erasedRound) run(ctx context.Context, progress *erasure.Progress, serial uint64) error {
 	if err := r.begin(ctx); err != nil {
 		return err
 	}
@@ -155,7 +115,7 @@ func (r *erasedRound) run(ctx context.Context, progress *erasedProgress, serial 
 			return err
 		}
 		entries = slices.DeleteFunc(entries, func(e erasure.Entry) bool {
-			return e.Serial > serial || e.Serial <= progress.doneFor(e.Stream)
+			return e.Serial > serial || e.Serial <= progress.DoneFor(e.Stream)
 		})
 		mask := erasure.MaskOf(entries)
 		for i := range entries {
@@ -171,7 +131,7 @@ func (r *erasedRound) run(ctx context.Context, progress *erasedProgress, serial 
 		return err
 	}
 	// A stream that the catalog has forgotten has no refs.
-	streams, err := r.findTagged(ctx, func(tag erasure.Tag) bool { return r.rows[tag] != nil })
+	streams, err := erasure.FindTagged(ctx, r.Catalog, func(tag erasure.Tag) bool { return r.rows[tag] != nil })
 	if err != nil {
 		return err
 	}
@@ -201,25 +161,6 @@ func sortedChains[V any](m map[segment.Chain]V) []segment.Chain {
 	return slices.SortedFunc(maps.Keys(m), func(a, b segment.Chain) int {
 		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Shard, b.Shard))
 	})
-}
-
-// findTagged returns the streams with some tags, by name. Erasures store no names, so it lists every stream.
-func (c *pass) findTagged(ctx context.Context, wanted func(erasure.Tag) bool) (found []catalog.Stream, _ error) {
-	for after := ""; ; {
-		page, err := c.Catalog.Streams(ctx, after, catalog.MaxPage)
-		if err != nil {
-			return nil, fmt.Errorf("list the streams: %w", err)
-		}
-		if len(page) == 0 {
-			return found, nil
-		}
-		for i := range page {
-			if wanted(erasure.TagOf(page[i].Name)) {
-				found = append(found, page[i])
-			}
-		}
-		after = page[len(page)-1].Name
-	}
 }
 
 // rewriteShard makes the shared packs due last, because their gc would race with the later batches.
@@ -299,16 +240,16 @@ func (r *erasedRound) noteFailure(ctx context.Context, stream string, err error)
 
 // saveProgress is the last step of a round, so a crash only repeats the round. It fails after a
 // failover of the database, which may have lost the round's commits.
-func (r *erasedRound) saveProgress(ctx context.Context, before erasedProgress, version int64, serial uint64) error {
+func (r *erasedRound) saveProgress(ctx context.Context, before erasure.Progress, version int64, serial uint64) error {
 	if len(r.retry) > maxRetried {
 		return nil
 	}
-	p := erasedProgress{Serial: serial, Since: before.Since}
+	p := erasure.Progress{Serial: serial, Since: before.Since}
 	if len(r.retry) > 0 {
 		p.Retry, p.RetryAfter, p.Cause = slices.Sorted(slices.Values(r.retry)), serial, causeOf(r.failure)
 	}
 	for _, tag := range p.Retry {
-		p.RetryAfter = min(p.RetryAfter, before.doneFor(tag))
+		p.RetryAfter = min(p.RetryAfter, before.DoneFor(tag))
 	}
 	if p.Since.IsZero() {
 		now, err := r.trustedNow(ctx)
@@ -321,7 +262,7 @@ func (r *erasedRound) saveProgress(ctx context.Context, before erasedProgress, v
 	if err != nil {
 		return err
 	}
-	_, err = r.state.UpdateState(ctx, catalog.StateChange{Key: erasedKey, Value: value, Expect: version})
+	_, err = r.state.UpdateState(ctx, catalog.StateChange{Key: erasure.ProgressKey, Value: value, Expect: version})
 	return err
 }
 

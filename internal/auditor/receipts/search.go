@@ -1,4 +1,4 @@
-package cleaner
+package receipts
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/auditor/oldcopies"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/objstore"
@@ -100,7 +101,7 @@ func (b *receiptBatch) search(ctx context.Context, checks []*receiptCheck) error
 	slices.Sort(s.clean)
 	for _, c := range checks {
 		if reachedAll {
-			c.memory.listed, c.memory.clean = b.timing.Now, s.clean
+			c.memory.listed, c.memory.clean = b.now, s.clean
 		}
 	}
 	return nil
@@ -145,15 +146,15 @@ func (b *receiptBatch) newSearch(checks []*receiptCheck) *receiptSearch {
 
 // readCatalog precedes the listings, so that an upload which finishes meanwhile is not missed.
 func (s *receiptSearch) readCatalog(ctx context.Context) (err error) {
-	prefixes := sortedPrefixes(s.dirs, s.others)
-	intents, err := pendingUploads(ctx, s.Catalog, prefixes)
+	prefixes := oldcopies.SortedPrefixes(s.dirs, s.others)
+	intents, err := oldcopies.PendingUploads(ctx, s.Catalog, prefixes)
 	if err != nil {
 		return err
 	}
 	for _, in := range intents {
 		s.uploads[in.Key] = in
 	}
-	if s.tracked, err = trackedKeys(ctx, s.Catalog, prefixes); err != nil {
+	if s.tracked, err = oldcopies.TrackedKeys(ctx, s.Catalog, prefixes); err != nil {
 		return err
 	}
 	for _, chain := range sortedChains(s.firstSlot) {
@@ -203,20 +204,20 @@ func (s *receiptSearch) waitForUploads() {
 }
 
 func (s *receiptSearch) searchBucket(ctx context.Context, store *objstore.Store) error {
-	listed, err := listUnder(ctx, store, s.dirs, s.others)
+	listed, err := oldcopies.List(ctx, store, s.dirs, s.others)
 	if err != nil {
 		return bucketError{err}
 	}
-	unlisted, err := findUnlisted(ctx, store, s.tracked, listed)
+	unlisted, err := oldcopies.FindUnlisted(ctx, store, s.tracked, listed)
 	if err != nil {
 		return bucketError{err}
 	}
 	listed = append(listed, unlisted...)
-	sortByKey(listed)
+	oldcopies.SortByKey(listed)
 	for page := range slices.Chunk(listed, examinedAtOnce) {
 		objects := s.unexamined(store, page)
 		g, groupCtx := errgroup.WithContext(ctx)
-		g.SetLimit(max(s.cfg.Concurrency, 1))
+		g.SetLimit(max(s.Concurrency, 1))
 		for _, o := range objects {
 			g.Go(func() error { return o.examine(groupCtx) })
 		}
@@ -310,7 +311,7 @@ func (s *receiptSearch) expediteCopy(ctx context.Context, o *suspect) (bool, err
 		return false, err
 	}
 	if len(refs) > 0 {
-		s.result.Worked++
+		s.worked++
 		return true, s.host.ExpireObject(ctx, o.name, o.deadBytes, true)
 	}
 	_, err = s.Catalog.Marker(ctx, catalog.DutyReapCheck, o.name)
@@ -361,7 +362,7 @@ func (s *receiptSearch) reportSlot(ctx context.Context, o *suspect) error {
 
 // reportUntracked warns only about an object that has outlasted a deadline.
 func (s *receiptSearch) reportUntracked(o *suspect, what string) {
-	if slices.ContainsFunc(o.holds, func(c *searchScope) bool { return c.Overdue(s.timing.Now) }) {
+	if slices.ContainsFunc(o.holds, func(c *searchScope) bool { return c.Overdue(s.now) }) {
 		s.Logger.Warn("an untracked object has rows of an overdue receipt, and could not be deleted yet; see strandline explain KEY", "store", o.store.Name(), "key", o.name)
 	}
 	o.wait(reasonUntracked, "the bucket "+o.store.Name()+" has "+what)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/auditor/oldcopies"
 	"github.com/strandline/strandline/internal/kafka/stored/cleaned"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
@@ -24,7 +25,6 @@ type memory struct {
 	outcomes   *txn.Outcomes
 	aborts     abortMemory
 	erased     erasedMemory
-	receipts   receiptsMemory
 }
 
 // pass is one pass of the duty.
@@ -42,19 +42,22 @@ type pass struct {
 	result   Result
 }
 
-// runErasures reports the failure of a step as that of an item, so that it holds up no other step.
 func (c *pass) runErasures(ctx context.Context) {
-	c.reportStep(ctx, erasedItem, c.removeErased(ctx))
-	c.reportStep(ctx, receiptsItem, c.checkReceipts(ctx))
-	c.reportStep(ctx, receiptsItem, c.countPartial(ctx))
+	c.reportErasing(ctx, c.removeErased(ctx))
+	worked, within := c.host.CheckReceipts(ctx)
+	c.result.Worked += worked
+	if within > 0 {
+		c.passWithin(within)
+	}
 }
 
-func (c *pass) reportStep(ctx context.Context, item string, err error) {
-	if err == nil || errors.Is(err, ErrHeld) || ctx.Err() != nil {
+// reportErasing reports a failure as that of an item, so that it holds up no other step.
+func (c *pass) reportErasing(ctx context.Context, err error) {
+	if err == nil || errors.Is(err, oldcopies.ErrHeld) || ctx.Err() != nil {
 		return
 	}
-	c.Logger.Warn("a step of erasing failed and will be retried", "step", item, "error", err)
-	c.host.SetError(item, err)
+	c.Logger.Warn("a step of erasing failed and will be retried", "step", erasedItem, "error", err)
+	c.host.SetError(erasedItem, err)
 }
 
 func (c *pass) run(ctx context.Context) error {
@@ -86,7 +89,7 @@ func (c *pass) run(ctx context.Context) error {
 	for _, shard := range slices.Sorted(maps.Keys(shards)) {
 		s := &shardPass{pass: c, id: fmt.Sprint("shard ", shard), partitions: shards[shard]}
 		// A conflict means that another auditor is further with this shard.
-		if err := s.run(ctx); errors.Is(err, ErrHeld) || ctx.Err() != nil {
+		if err := s.run(ctx); errors.Is(err, oldcopies.ErrHeld) || ctx.Err() != nil {
 			return err
 		} else if !errors.Is(err, catalog.ErrConflict) {
 			errs = append(errs, err)

@@ -1,4 +1,4 @@
-package cleaner
+package receipts
 
 import (
 	"context"
@@ -45,7 +45,7 @@ func (r *receiptRound) addPrefixTargets(ctx context.Context, c *receiptCheck) (e
 		}
 	}
 	c.memory.prefixes = listing
-	if c.Overdue(r.timing.Now) || c.Accepted { // such receipts can be many, and stay for long
+	if c.Overdue(r.now) || c.Accepted { // such receipts can be many, and stay for long
 		c.memory.prefixes = nil
 	}
 	for _, t := range listing.targets {
@@ -57,7 +57,7 @@ func (r *receiptRound) addPrefixTargets(ctx context.Context, c *receiptCheck) (e
 		c.Listing = listing.hash
 	}
 	waitsForObjects := slices.ContainsFunc(c.Reasons, func(r erasure.Reason) bool { return r.Code == reasonCopy })
-	late := !c.Rewritten.IsZero() && r.timing.Now.Sub(c.Rewritten) > r.readGrace()
+	late := !c.Rewritten.IsZero() && r.now.Sub(c.Rewritten) > r.readGrace()
 	if !remembered && listing.hash != c.Listing && waitsForObjects && late {
 		c.listedTargets = c.ReplacePrefixes(&c.work, listing.targets)
 	}
@@ -97,7 +97,7 @@ func (r *receiptRound) readListings(ctx context.Context) error {
 	if r.listings.erased != nil {
 		return nil
 	}
-	streams, err := r.findTagged(ctx, func(erasure.Tag) bool { return true })
+	streams, err := erasure.FindTagged(ctx, r.Catalog, func(erasure.Tag) bool { return true })
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (r *receiptRound) readListings(ctx context.Context) error {
 	}
 	erased := map[erasure.Tag]bool{}
 	for i := range chains {
-		entries, err := erasure.Entries(ctx, r.state, chains[i].Chain)
+		entries, err := erasure.Entries(ctx, r.Catalog, chains[i].Chain)
 		if err != nil {
 			return err
 		}
