@@ -2,8 +2,7 @@ package coldload
 
 import (
 	"context"
-	"sync"
-	"time"
+	"strings"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/bucket/objread"
@@ -11,22 +10,18 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// footerCache keeps recently read footers. It belongs to one Reader and is safe for
-// concurrent use.
-type footerCache struct {
-	mu    sync.Mutex
-	limit int // footers that are kept whatever their size
-	// More than limit are kept while their weight is within maxWeight: a consumer needs one
-	// small footer for each interleaved stream.
-	weight, maxWeight int
-	held              map[string]heldFooter
+// newFooterCache returns a cache of footers by object key. It keeps limit of them whatever their size,
+// and more while they are small: a consumer needs one small footer for each interleaved stream. Footers
+// are read in parallel, so their keys decide which of one age is evicted.
+func newFooterCache(limit int) *cache[string, *segment.Footer] {
+	return &cache[string, *segment.Footer]{maxWeight: int64(limit) * weightPerFooter, minEntries: limit, compare: strings.Compare}
 }
 
 // weightPerFooter makes the default cache about 20 MB.
 const weightPerFooter = 4096
 
 // footerWeight is a footer's size in chunk table entries.
-func footerWeight(f *segment.Footer) int {
+func footerWeight(f *segment.Footer) int64 {
 	n := 32 + len(f.Chunks)
 	if f.Slot != nil {
 		n += len(f.Slot.Consumers)
@@ -34,60 +29,13 @@ func footerWeight(f *segment.Footer) int {
 			n += len(f.Chunks[i].Ordinals) / 16
 		}
 	}
-	return n
-}
-
-type heldFooter struct {
-	footer  *segment.Footer
-	expires time.Time
-}
-
-func newFooterCache(limit int) *footerCache {
-	return &footerCache{limit: limit, held: make(map[string]heldFooter, limit)}
-}
-
-func (c *footerCache) get(key string, now time.Time) (*segment.Footer, bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	h, ok := c.held[key]
-	if !ok || !now.Before(h.expires) {
-		c.drop(key)
-		return nil, false
-	}
-	return h.footer, true
-}
-
-// put makes room by dropping whatever expires first, by key among those that expire at
-// once: the same reads keep the same footers.
-func (c *footerCache) put(key string, f *segment.Footer, expires time.Time) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.drop(key)
-	c.weight += footerWeight(f)
-	for len(c.held) >= c.limit && c.weight > c.maxWeight {
-		oldest, at := "", time.Time{}
-		for k, h := range c.held {
-			if by := h.expires.Compare(at); oldest == "" || by < 0 || by == 0 && k < oldest {
-				oldest, at = k, h.expires
-			}
-		}
-		c.drop(oldest)
-	}
-	c.held[key] = heldFooter{footer: f, expires: expires}
-}
-
-// drop requires mu.
-func (c *footerCache) drop(key string) {
-	if h, ok := c.held[key]; ok {
-		c.weight -= footerWeight(h.footer)
-		delete(c.held, key)
-	}
+	return int64(n)
 }
 
 // footer returns an object's footer from the cache, or reads it starting with the last
 // tailBytes. If that read covered the whole object, body is the object.
 func (r *Reader) footer(ctx context.Context, ref *catalog.Ref, identity objread.Identity, tailBytes int64) (f *segment.Footer, body []byte, err error) {
-	if f, ok := r.footers.get(ref.Key, r.cfg.Clock()); ok && identity.Check(f) == nil {
+	if f := r.footers.get(ref.Key); f != nil && identity.Check(f) == nil {
 		return f, nil, nil
 	}
 	var tail objread.Tail
@@ -103,7 +51,7 @@ func (r *Reader) footer(ctx context.Context, ref *catalog.Ref, identity objread.
 	if int64(len(tail.Bytes)) == tail.Info.Size {
 		body = tail.Bytes
 	}
-	r.footers.put(ref.Key, tail.Footer, r.cfg.Clock().Add(keepFor))
+	r.footers.put(ref.Key, tail.Footer, footerWeight(tail.Footer))
 	return tail.Footer, body, nil
 }
 

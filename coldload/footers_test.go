@@ -2,7 +2,7 @@ package coldload
 
 import (
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/strandline/strandline/segment"
 )
@@ -10,14 +10,15 @@ import (
 // TestFootersOfOneAge: of footers that expire at once the same one makes room, whatever
 // order a map has.
 func TestFootersOfOneAge(t *testing.T) {
-	at := time.Unix(1000, 0)
-	for range 50 {
-		c := newFooterCache(3)
-		for _, key := range []string{"c", "a", "d", "b"} {
-			c.put(key, &segment.Footer{}, at)
+	synctest.Test(t, func(t *testing.T) {
+		for range 50 {
+			c := newFooterCache(3)
+			for _, key := range []string{"c", "a", "d", "b"} {
+				c.put(key, &segment.Footer{}, c.maxWeight)
+			}
+			if ok := c.get("a") != nil; ok || len(c.byKey) != 3 {
+				t.Fatalf("%d footers are held, a among them: %t", len(c.byKey), ok)
+			}
 		}
-		if _, ok := c.get("a", at.Add(-time.Second)); ok || len(c.held) != 3 {
-			t.Fatalf("%d footers are held, a among them: %t", len(c.held), ok)
-		}
-	}
+	})
 }

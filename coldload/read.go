@@ -26,7 +26,7 @@ type Reader struct {
 	catalog catalog.Catalog
 	classes objstore.Classes
 	cfg     Config
-	footers *footerCache
+	footers *cache[string, *segment.Footer]
 	mirror  *mirror.Source
 	reads   atomic.Int64 // under way
 	pages   pages
@@ -47,10 +47,9 @@ func New(cat catalog.Catalog, classes objstore.Classes, cfg Config) (*Reader, er
 	if cfg.Erasures == nil {
 		cfg.Erasures = erasure.NewCache(cat)
 	}
-	footers := newFooterCache(cfg.Footers)
-	footers.maxWeight = cfg.Footers * weightPerFooter
 	return &Reader{
-		catalog: cat, classes: classes, cfg: cfg, footers: footers, chunks: chunkCache{maxBytes: cfg.CacheBytes},
+		catalog: cat, classes: classes, cfg: cfg,
+		footers: newFooterCache(cfg.Footers), chunks: chunkCache{cache[cachedID, []byte]{maxWeight: cfg.CacheBytes}},
 		mirror: mirror.NewSource(cat, classes), frameGets: semaphore.NewWeighted(frameGetBytes),
 	}, nil
 }

@@ -43,6 +43,7 @@ type refID struct {
 
 // listCache keeps facts about stored data, which never changes, so that an object is not read
 // again at each step that expiry takes through it. It empties itself when it is full.
+// otter would cost more requests, because it prefers the much-used entries that expiry has passed to new ones.
 type listCache[K comparable, V any] struct {
 	mu    sync.Mutex
 	lists map[K][]V
