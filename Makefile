@@ -33,7 +33,7 @@ NO_RACE_TESTS = ^Test(SIGKILL|Soak|SabotagedRun|FailOver|LostCommits|Plants|OneS
 RACE_OPTIONS = atexit_sleep_ms=0 clear_shadow_mmap_threshold=134217728
 RACE = GORACE='$(RACE_OPTIONS)' $(GOTEST) $(RACE_FLAGS) -skip '$(NO_RACE_TESTS)'
 # CI runs the race detector on the packages that share state between requests, and the release check on all.
-RACE_SHORT_PKGS = ./localtier/... ./internal/broker ./internal/kafka ./internal/kafka/groups/... ./internal/kafka/transactions \
+RACE_SHORT_PKGS = ./localtier/... ./internal/broker ./internal/chainread ./internal/kafka ./internal/kafka/groups/... ./internal/kafka/transactions \
 	./internal/kafka/stored/partitions ./internal/httpapi ./internal/otlp ./internal/streams/... ./internal/mirror/... ./internal/assign \
 	./internal/server/access ./internal/server/memlimit ./internal/objcache/... ./internal/base/... ./coldload ./objstore ./client .
 LARGE_TESTS = GroupWritePagesInAnyOrder

@@ -57,6 +57,7 @@ func (e *epoch) CheckWriter(ctx context.Context, stream string) error {
 }
 
 // Append stores rows at their stream's owner, and returns once they are as durable as a.Ack asks.
+// It checks the append, charges it to the caller, and routes it. The owner's localtier.appendPipeline has the other steps.
 func (s *Session) Append(ctx context.Context, a Append) (localtier.Result, error) {
 	r, err := s.Rights(access.Append)
 	if err != nil {
