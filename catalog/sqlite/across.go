@@ -5,12 +5,12 @@ import (
 	"github.com/strandline/strandline/internal/catalog/column"
 )
 
-// across are refs with First <= at < Last, by (last, stream), after the one given. A ref
+// RefsAcross returns refs with First <= at < Last, by (last, stream), after the one given. A ref
 // of d hex digits of length that lies across a cut ends within 16^d rows behind it, and
 // there each stream has few refs of that length, so every class of lengths is one short
 // range of an index: what it costs follows the refs across, not those behind. Short ones
 // end within 4,096 rows, and no two refs of a chain end at one row.
-func (t *tx) across(c column.Cut, after *catalog.Ref, n int) (refs []catalog.Ref, more bool, err error) {
+func (t *tx) RefsAcross(c column.Cut, after *catalog.Ref, n int) (refs []catalog.Ref, more bool, err error) {
 	const inner = ` AND (x.last, x.stream) > (?3, ?4) AND x.last <= ?5 AND x.first <= ?6
  AND (?7 = 0 OR EXISTS (SELECT 1 FROM ref y JOIN object k ON k.id = y.object WHERE y.stream = x.stream AND y.epoch = x.epoch AND y.first = x.first AND k.kind IN ('stream', 'pack')))
  ORDER BY x.last, x.stream LIMIT ?8) z

@@ -83,7 +83,7 @@ func owing(b *testing.B, n int) *DB {
 		for i := range ms {
 			ms[i] = catalog.Armed{ID: fmt.Sprintf("obj/%07d", i), Class: "standard"}
 		}
-		return t.armAll(catalog.DutyReapCheck, ms, 0)
+		return t.ArmAll(catalog.DutyReapCheck, ms, 0)
 	}); err != nil {
 		b.Fatal(err)
 	}

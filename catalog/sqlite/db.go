@@ -64,6 +64,8 @@ const (
 
 // DB implements catalog.Catalog.
 type DB struct {
+	operations
+
 	opt     Options
 	clock   func() time.Time
 	pool    *sql.DB
@@ -97,6 +99,7 @@ func Open(ctx context.Context, opt Options) (*DB, error) {
 		d.opt.Readers = defaultReaders
 	}
 	d.opt.WindowRefs = max(d.opt.WindowRefs, 0)
+	d.operations = d.newOperations()
 	if err := d.checkPath(); err != nil {
 		return nil, err
 	}

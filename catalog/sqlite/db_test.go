@@ -107,7 +107,7 @@ func TestGroupIsolation(t *testing.T) {
 	for i := range 20 {
 		wg.Go(func() {
 			err := d.write(ctx, "verb", func(t *tx) error {
-				if err := t.audit("row", fmt.Sprint(i), ""); err != nil {
+				if err := t.AddEvents([]catalog.AuditRow{{Kind: "row", Subject: fmt.Sprint(i)}}); err != nil {
 					return err
 				}
 				if i%2 == 0 {
@@ -123,7 +123,7 @@ func TestGroupIsolation(t *testing.T) {
 	cancelled, cancel := context.WithCancel(ctx)
 	withdrawn := make(chan error, 1)
 	go func() {
-		withdrawn <- d.write(cancelled, "withdrawn", func(t *tx) error { return t.audit("withdrawn", "", "") })
+		withdrawn <- d.write(cancelled, "withdrawn", func(t *tx) error { return t.AddEvents([]catalog.AuditRow{{Kind: "withdrawn"}}) })
 	}()
 	cancel()
 	if err := <-withdrawn; !errors.Is(err, context.Canceled) {
@@ -188,7 +188,7 @@ func TestHeal(t *testing.T) {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		if err := d.read(ctx, "hold", func(t *tx) error {
-			if _, err := t.chain(testChain); err != nil {
+			if _, err := t.Chain(testChain); err != nil {
 				return err
 			}
 			close(reading)

@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/column"
+	"github.com/strandline/strandline/internal/catalog/streambatch"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -24,8 +26,8 @@ func (d *DB) Now(ctx context.Context) (time.Time, error) {
 	return d.clock(), nil
 }
 
-// settings reads what stands; a deployment of Nil means never initialised.
-func (t *tx) settings() (catalog.Settings, error) {
+// Settings reads what stands; a deployment of Nil means never initialised.
+func (t *tx) Settings() (catalog.Settings, error) {
 	out := catalog.Settings{Schema: schemaVersion}
 	err := t.query("SELECT name, value, old, effective FROM settings", func(scan column.Scan) error {
 		var name string
@@ -54,7 +56,7 @@ func (t *tx) settings() (catalog.Settings, error) {
 // Settings is what stands.
 func (d *DB) Settings(ctx context.Context) (out catalog.Settings, err error) {
 	err = d.read(ctx, "Settings", func(t *tx) (err error) {
-		if out, err = t.settings(); err != nil {
+		if out, err = t.Settings(); err != nil {
 			return err
 		}
 		return out.Initialised()
@@ -71,64 +73,10 @@ func (d *DB) Init(ctx context.Context, deployment segment.UUID) (out catalog.Set
 		if err := t.exec("INSERT INTO settings VALUES (?, ?, 0, 0) ON CONFLICT DO NOTHING", settingDeployment, deployment[:]); err != nil {
 			return err
 		}
-		out, err = t.settings()
+		out, err = t.Settings()
 		return err
 	})
 	return out, err
-}
-
-// SeedReadGrace sets the read grace unless somebody did.
-func (d *DB) SeedReadGrace(ctx context.Context, v time.Duration) (catalog.Margin, error) {
-	return d.seed(ctx, catalog.ReadGraceMargin(), v)
-}
-
-// SeedOrphanGrace sets the orphan grace unless somebody did.
-func (d *DB) SeedOrphanGrace(ctx context.Context, v time.Duration) (catalog.Margin, error) {
-	return d.seed(ctx, catalog.OrphanGraceMargin(), v)
-}
-
-func (d *DB) seed(ctx context.Context, m catalog.SafetyMargin, v time.Duration) (out catalog.Margin, err error) {
-	if err := m.ValidateSeed(v); err != nil {
-		return out, err
-	}
-	err = d.write(ctx, "Seed "+m.Name, func(t *tx) error {
-		first := catalog.SeedMargin(v, t.now)
-		if err := t.exec("INSERT INTO settings VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING", m.Name, int64(first.Value), int64(first.Old), column.Nanos(first.Effective)); err != nil {
-			return err
-		}
-		s, err := t.settings()
-		out = *m.Of(&s)
-		return err
-	})
-	return out, err
-}
-
-// SetReadGrace changes the read grace, one old read grace from now.
-func (d *DB) SetReadGrace(ctx context.Context, v time.Duration) (catalog.Margin, error) {
-	return d.setMargin(ctx, catalog.ReadGraceMargin(), v)
-}
-
-// SetOrphanGrace changes the orphan grace, one old orphan grace from now.
-func (d *DB) SetOrphanGrace(ctx context.Context, v time.Duration) (catalog.Margin, error) {
-	return d.setMargin(ctx, catalog.OrphanGraceMargin(), v)
-}
-
-func (d *DB) setMargin(ctx context.Context, m catalog.SafetyMargin, v time.Duration) (out catalog.Margin, err error) {
-	err = d.write(ctx, "Set "+m.Name, func(t *tx) error {
-		s, err := t.settings()
-		if err != nil {
-			return err
-		}
-		if out, err = m.Change(&s, v, t.now); err != nil || out == *m.Of(&s) {
-			return err
-		}
-		return t.exec(`INSERT INTO settings VALUES (?, ?, ?, ?)
- ON CONFLICT (name) DO UPDATE SET value = excluded.value, old = excluded.old, effective = excluded.effective`, m.Name, int64(out.Value), int64(out.Old), column.Nanos(out.Effective))
-	})
-	if err != nil {
-		return catalog.Margin{}, err
-	}
-	return out, nil
 }
 
 // RegisterAuditor renews one lease, forgets those that ran out, of duties too (a holder
@@ -147,7 +95,16 @@ func (d *DB) RegisterAuditor(ctx context.Context, id string, lease time.Duration
 	return live, err
 }
 
-// Audit appends a row.
-func (d *DB) Audit(ctx context.Context, kind, subject, detail string) error {
-	return d.write(ctx, "Audit", func(t *tx) error { return t.audit(kind, subject, detail) })
+func (t *tx) PutMargin(which catalog.SafetyMargin, m catalog.Margin) error {
+	return t.exec(`INSERT INTO settings VALUES (?, ?, ?, ?)
+ ON CONFLICT (name) DO UPDATE SET value = excluded.value, old = excluded.old, effective = excluded.effective`, which.Name, int64(m.Value), int64(m.Old), column.Nanos(m.Effective))
+}
+
+func (t *tx) AddEvents(events []catalog.AuditRow) error {
+	for _, e := range events {
+		if err := t.exec("INSERT INTO audit (time, kind, subject, detail) VALUES (?, ?, ?, ?)", column.Nanos(cmp.Or(e.Time, t.now)), e.Kind, e.Subject, e.Detail); err != nil {
+			return err
+		}
+	}
+	return t.exec("DELETE FROM audit WHERE seq IN ("+streambatch.ExpiredEventsQuery("?1")+")", len(events))
 }

@@ -29,8 +29,9 @@
 // refused once another one stands in its place.
 //
 // Files: db.go and pool.go (connections), schema.go, fs_*.go (which file systems), committer.go
-// and flock.go (the picture above), tx.go and errors.go, rows.go and refs.go (what there is),
-// next.go (what a commit arms). The other files are a group of verbs each.
+// and flock.go (the picture above), tx.go and errors.go. Most transaction bodies are in
+// internal/catalog/serial, which operations.go connects. The other files have the SQL of a table
+// or two: the methods of serial.Rows, and the operations that are little more than one query.
 //
 // What this package does not do: network file systems (refused: their locks and
 // shared memory lie), retries, decisions; the guards stand in package catalog.

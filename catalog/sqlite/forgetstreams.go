@@ -34,7 +34,7 @@ func (d *DB) ForgetStreams(ctx context.Context, b catalog.ForgetBatch) (removed 
 		for _, key := range b.Burned {
 			burned, err := t.one("SELECT 1 FROM intent WHERE key = ? AND state = ?", []any{key, string(catalog.IntentBurned)}, new(int64))
 			if burned {
-				err = t.dropIntent(key)
+				err = t.DeleteIntent(key)
 			}
 			if err != nil {
 				return err

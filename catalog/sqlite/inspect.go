@@ -22,7 +22,7 @@ func (t *tx) status() (catalog.Status, error) {
 		Now: t.now, Refs: map[catalog.RefKind]int64{}, Markers: map[catalog.Duty]catalog.MarkerCount{}, Intents: map[catalog.IntentState]int64{},
 	}
 	var err error
-	if out.Settings, err = t.settings(); err != nil {
+	if out.Settings, err = t.Settings(); err != nil {
 		return out, err
 	}
 	if _, err = t.one("SELECT COUNT(*), COALESCE(SUM(deleted), 0) FROM stream", nil, &out.Streams, &out.Deleted); err != nil {

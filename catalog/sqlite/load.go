@@ -41,7 +41,7 @@ type loader struct {
 
 func (l loader) loadChains(p *catalog.LoadPage) error {
 	for i := range p.Chains {
-		if err := l.putChain(&p.Chains[i]); err != nil {
+		if err := l.PutChain(&p.Chains[i]); err != nil {
 			return err
 		}
 	}
@@ -51,7 +51,7 @@ func (l loader) loadChains(p *catalog.LoadPage) error {
 		}
 	}
 	for _, s := range p.Slots {
-		if err := l.insertSlot(&s.SlotRow, segment.SlotKey(s.Chain, s.ID), s.Pending); err != nil {
+		if err := l.InsertSlot(&s.SlotRow, segment.SlotKey(s.Chain, s.ID), s.Pending); err != nil {
 			return err
 		}
 	}
@@ -91,14 +91,14 @@ func (l loader) loadRefs(p *catalog.LoadPage) error {
 
 func (l loader) loadMarkers(p *catalog.LoadPage) error {
 	for _, group := range p.Markers {
-		if err := l.armAll(group.Duty, group.Markers, group.DueIn(l.now)); err != nil {
+		if err := l.ArmAll(group.Duty, group.Markers, group.DueIn(l.now)); err != nil {
 			return err
 		}
 		if group.Reason == "" {
 			continue
 		}
 		for _, m := range group.Markers {
-			if err := l.exec("UPDATE marker SET last_error = ? WHERE duty = ? AND id = ?", group.Reason, string(group.Duty), m.ID); err != nil {
+			if err := l.PutLastError(group.Duty, m.ID, group.Reason); err != nil {
 				return err
 			}
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// marker reads one, nil if none stands, and when it was confirmed.
-func (t *tx) marker(d catalog.Duty, id string) (m *catalog.Marker, confirmed time.Time, err error) {
+// Marker reads one, nil if none stands, and when it was confirmed.
+func (t *tx) Marker(d catalog.Duty, id string) (m *catalog.Marker, confirmed time.Time, err error) {
 	err = t.query("SELECT "+column.Markers+" FROM marker WHERE duty = ? AND id = ?", func(scan column.Scan) error {
 		var ns int64
 		r, err := column.Marker(scan, &ns)
@@ -23,21 +23,6 @@ func (t *tx) marker(d catalog.Duty, id string) (m *catalog.Marker, confirmed tim
 	return m, confirmed, err
 }
 
-// Marker is the standing one of a duty and id.
-func (d *DB) Marker(ctx context.Context, duty catalog.Duty, id string) (out catalog.Marker, err error) {
-	err = d.read(ctx, "Marker", func(t *tx) error {
-		m, _, err := t.marker(duty, id)
-		if err == nil && m == nil {
-			err = fmt.Errorf("%w: marker %s %s", catalog.ErrNotFound, string(duty), id)
-		}
-		if err == nil {
-			out = *m
-		}
-		return err
-	})
-	return out, err
-}
-
 // version is a fresh one: never used before, by any marker.
 func (t *tx) version() (v int64, err error) {
 	t.wrote = true
@@ -45,14 +30,9 @@ func (t *tx) version() (v int64, err error) {
 	return v, err
 }
 
-// arm creates the marker or raises the standing one's version.
-func (t *tx) arm(d catalog.Duty, id string, class segment.Class, in time.Duration) error {
-	return t.armAll(d, []catalog.Armed{{ID: id, Class: class}}, in)
-}
-
-// armAll arms many markers of one duty, in one statement. The trim-check's own
+// ArmAll arms many markers of one duty, in one statement. The trim-check's own
 // clock is kept: an early run must not reset it. Any arm takes a confirmation back.
-func (t *tx) armAll(d catalog.Duty, ms []catalog.Armed, in time.Duration) error {
+func (t *tx) ArmAll(d catalog.Duty, ms []catalog.Armed, in time.Duration) error {
 	if len(ms) == 0 {
 		return nil
 	}
@@ -76,88 +56,73 @@ func (t *tx) armAll(d catalog.Duty, ms []catalog.Armed, in time.Duration) error 
   class = CASE WHEN excluded.class = '' THEN class ELSE excluded.class END`, string(d), v, column.Nanos(t.now.Add(in)), set, catalog.RearmClearsError(d, in))
 }
 
-// Arm creates a marker, or raises the version of the one that stands.
-func (d *DB) Arm(ctx context.Context, duty catalog.Duty, id string, class segment.Class, in time.Duration) error {
-	if duty == "" || id == "" {
-		return catalog.Invalid("Arm", "duty %q, id %q", string(duty), id)
-	}
-	return d.write(ctx, "Arm", func(t *tx) error { return t.arm(duty, id, class, in) })
+func (t *tx) DueMarkers(d catalog.Duty, by time.Time, limit int) ([]catalog.Marker, error) {
+	decode := func(scan column.Scan) (catalog.Marker, error) { return column.Marker(scan, new(int64)) }
+	return all(t, decode, "SELECT "+column.Markers+" FROM marker WHERE duty = ? AND due <= ? AND lease_end <= ? ORDER BY due LIMIT ?",
+		string(d), column.Nanos(by), column.Nanos(t.now), limit)
 }
 
-// TakeDue leases markers that are due, earliest first.
-func (d *DB) TakeDue(ctx context.Context, k catalog.Take) (out []catalog.Marker, err error) {
-	if err := catalog.ValidateTake(&k); err != nil {
-		return nil, err
-	}
-	err = d.write(ctx, "TakeDue", func(t *tx) error {
-		out, err = t.take(&k)
-		return err
-	})
-	return out, err
-}
-
-func (t *tx) take(k *catalog.Take) ([]catalog.Marker, error) {
-	var out []catalog.Marker
-	duties := slices.Compact(slices.Sorted(slices.Values(k.Duties)))
-	for _, duty := range duties { // each an index scan that stops at the limit
-		if err := t.query("SELECT "+column.Markers+" FROM marker WHERE duty = ? AND due <= ? AND lease_end <= ? ORDER BY due LIMIT ?", func(scan column.Scan) error {
-			var ns int64
-			m, err := column.Marker(scan, &ns)
-			out = append(out, m)
-			return err
-		}, string(duty), column.Nanos(t.now.Add(k.Ahead)), column.Nanos(t.now), k.Limit); err != nil {
-			return nil, err
-		}
-	}
-	slices.SortStableFunc(out, func(a, b catalog.Marker) int { return a.Due.Compare(b.Due) })
-	out = out[:min(len(out), k.Limit)]
-	if len(out) == 0 {
-		return nil, nil
-	}
-	rows := make([][2]string, len(out))
-	for i := range out {
-		out[i].LeaseOwner, out[i].LeaseEnd = k.Owner, t.now.Add(k.Lease)
-		rows[i] = [2]string{string(out[i].Duty), out[i].ID}
+func (t *tx) LeaseMarkers(markers []catalog.Marker, owner string, end time.Time) error {
+	rows := make([][2]string, len(markers))
+	for i := range markers {
+		rows[i] = [2]string{string(markers[i].Duty), markers[i].ID}
 	}
 	set, err := column.JSON(rows)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return out, t.exec(`UPDATE marker SET lease_owner = ?, lease_end = ?, lease_version = version
- WHERE (duty, id) IN (SELECT j.value ->> 0, j.value ->> 1 FROM json_each(?) j)`, k.Owner, column.Nanos(t.now.Add(k.Lease)), set)
+	return t.exec(`UPDATE marker SET lease_owner = ?, lease_end = ?, lease_version = version
+ WHERE (duty, id) IN (SELECT j.value ->> 0, j.value ->> 1 FROM json_each(?) j)`, owner, column.Nanos(end), set)
 }
 
-// Resolve deletes a marker at its version. One that was armed meanwhile stays, and
-// loses the lease that was taken at the old version.
-func (d *DB) Resolve(ctx context.Context, m catalog.MarkerRef) error {
-	return d.write(ctx, "Resolve", func(t *tx) error {
-		if m.Duty == catalog.DutySettle {
-			if err := t.refuseSettle(m); err != nil {
-				return err
-			}
-		}
-		return t.resolve(m)
-	})
+func (t *tx) Restart(m catalog.MarkerRef, in time.Duration, confirmed time.Time) (found bool, err error) {
+	v, err := t.version()
+	if err != nil {
+		return false, err
+	}
+	n, err := t.execN(`UPDATE marker SET version = ?, confirmed_at = ?, due = ?, lease_owner = '', lease_end = 0, attempts = 0, last_error = ''
+ WHERE duty = ? AND id = ? AND version = ?`, v, column.Nanos(confirmed), column.Nanos(t.now.Add(in)), string(m.Duty), m.ID, m.Version)
+	return n > 0, err
 }
 
-// refuseSettle: a settle marker whose slot stands goes by ResolveSettled only, which
-// looks at the refs and keeps the transit's account.
-func (t *tx) refuseSettle(m catalog.MarkerRef) error {
-	c, id, err := catalog.ParseSettleID(m.ID)
+func (t *tx) MakeSettlesDue(ids []string) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	set, err := column.JSON(ids)
 	if err != nil {
 		return err
 	}
-	var n int
-	if _, err := t.one("SELECT COUNT(*) FROM slot WHERE epoch = ? AND shard = ? AND id = ?", []any{c.Epoch, c.Shard, int64(id)}, &n); err != nil {
+	v, err := t.version()
+	if err != nil {
 		return err
 	}
-	if n > 0 {
-		return catalog.Invalid("Resolve", "settle marker %s: its slot still exists, use ResolveSettled", m.ID)
-	}
-	return nil
+	return t.exec("UPDATE marker SET version = ?, due = MIN(due, ?) WHERE duty = 'settle' AND id IN (SELECT value FROM json_each(?))", v, column.Nanos(t.now), set)
 }
 
-func (t *tx) resolve(m catalog.MarkerRef) error {
+func (t *tx) PutLastError(d catalog.Duty, id, text string) error {
+	return t.exec("UPDATE marker SET last_error = ? WHERE duty = ? AND id = ?", text, string(d), id)
+}
+
+func (t *tx) DeleteMarkers(duties []catalog.Duty, ids []string) error {
+	dutySet, err := column.JSON(duties)
+	if err != nil {
+		return err
+	}
+	idSet, err := column.JSON(ids)
+	if err != nil {
+		return err
+	}
+	return t.exec("DELETE FROM marker WHERE duty IN (SELECT value FROM json_each(?)) AND id IN (SELECT value FROM json_each(?))", dutySet, idSet)
+}
+
+func (t *tx) DeleteVoidMarker(c segment.Chain, id segment.ID) (found bool, err error) {
+	n, err := t.execN(`DELETE FROM marker WHERE duty = 'settle' AND id = ?
+ AND EXISTS (SELECT 1 FROM slot WHERE epoch = ? AND shard = ? AND id = ? AND void = 1)`, catalog.SettleID(c, id), c.Epoch, c.Shard, int64(id))
+	return n > 0, err
+}
+
+func (t *tx) Resolve(m catalog.MarkerRef) error {
 	n, err := t.execN("DELETE FROM marker WHERE duty = ? AND id = ? AND version = ?", string(m.Duty), m.ID, m.Version)
 	if err != nil || n == 1 {
 		return err
@@ -174,12 +139,7 @@ func (t *tx) unlease(m catalog.MarkerRef, succeeded bool) error {
 		string(m.Duty), m.ID, m.Version, succeeded)
 }
 
-// Postpone moves a marker at its version and ends its lease.
-func (d *DB) Postpone(ctx context.Context, m catalog.MarkerRef, in time.Duration, cause string) error {
-	return d.write(ctx, "Postpone", func(t *tx) error { return t.postpone(m, in, cause) })
-}
-
-func (t *tx) postpone(m catalog.MarkerRef, in time.Duration, cause string) error {
+func (t *tx) Postpone(m catalog.MarkerRef, in time.Duration, cause string) error {
 	n, err := t.execN(`UPDATE marker SET due = ?, lease_owner = '', lease_end = 0,
  attempts = CASE WHEN ?2 = '' THEN 0 ELSE attempts + 1 END, last_error = ?2 WHERE duty = ?3 AND id = ?4 AND version = ?5`,
 		column.Nanos(t.now.Add(in)), cause, string(m.Duty), m.ID, m.Version)
@@ -228,8 +188,8 @@ func (t *tx) nextDue(duty catalog.Duty) (time.Time, bool, error) {
 	return column.At(free), foundFree, nil
 }
 
-// leased says whether the holder has the lease of its duty, or of that marker.
-func (t *tx) leased(h catalog.Holder) (bool, error) {
+// Leased says whether the holder has the lease of its duty, or of that marker.
+func (t *tx) Leased(h catalog.Holder) (bool, error) {
 	var n int
 	_, err := t.one(`SELECT (SELECT COUNT(*) FROM lease WHERE duty = ?1 AND id = ?2 AND owner = ?3 AND lease_end > ?4)
  + (SELECT COUNT(*) FROM marker WHERE duty = ?1 AND id = ?2 AND lease_owner = ?3 AND lease_end > ?4)`,

@@ -55,7 +55,7 @@ func child(mode string) error {
 		return childAbsorb(ctx, d)
 	case modeStall:
 		return d.write(ctx, "stall", func(t *tx) error {
-			if err := t.audit("never", "", ""); err != nil {
+			if err := t.AddEvents([]catalog.AuditRow{{Kind: "never"}}); err != nil {
 				return err
 			}
 			fmt.Println("in")

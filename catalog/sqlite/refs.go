@@ -13,6 +13,22 @@ const refsPerInsert = 50
 
 const refValues = "(?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?,?)"
 
+func (t *tx) InsertRefs(refs []catalog.Ref) error {
+	catalog.SortRefs(refs) // the order of the table visits fewer pages
+	objects := map[string]int64{}
+	for i := range refs {
+		if _, known := objects[refs[i].Key]; known {
+			continue
+		}
+		id, err := t.object(&refs[i])
+		if err != nil {
+			return err
+		}
+		objects[refs[i].Key] = id
+	}
+	return t.insertRefs(refs, func(r *catalog.Ref) int64 { return objects[r.Key] })
+}
+
 // insertRefs inserts refs, which come sorted by key, many a statement.
 func (t *tx) insertRefs(refs []catalog.Ref, object func(*catalog.Ref) int64) error {
 	args := make([]any, 0, refsPerInsert*20)
@@ -73,27 +89,10 @@ func idsOf(refs []catalog.Ref) (string, error) {
 	return column.JSON(ids)
 }
 
-// standing reads those of the refs that stand, whatever they look like now.
-func (t *tx) standing(refs []catalog.Ref) (column.Standing, error) {
-	set, err := idsOf(refs)
-	if err != nil {
-		return nil, err
+func (t *tx) DeleteRefs(refs []catalog.Ref) error {
+	if len(refs) == 0 {
+		return nil
 	}
-	have, err := t.refs("SELECT "+refCols+` FROM json_each(?) j
- CROSS JOIN ref r ON r.stream = j.value ->> 0 AND r.epoch = j.value ->> 1 AND r.first = j.value ->> 2`+refJoins, set)
-	if err != nil {
-		return nil, err
-	}
-	out := make(column.Standing, len(have))
-	for _, l := range have {
-		out[column.IDOf(&l.Ref)] = l
-	}
-	return out, nil
-}
-
-// deleteRefs deletes refs that were seen in this transaction, and the rows of
-// objects that nothing names any more.
-func (t *tx) deleteRefs(refs []catalog.Ref) error {
 	set, err := idsOf(refs)
 	if err != nil {
 		return err
@@ -103,8 +102,8 @@ func (t *tx) deleteRefs(refs []catalog.Ref) error {
 	return t.exec("DELETE FROM ref WHERE (stream, epoch, first) IN (SELECT j.value ->> 0, j.value ->> 1, j.value ->> 2 FROM json_each(?) j)", set)
 }
 
-// dropObjects forgets those of the refs' objects that no ref names any more.
-func (t *tx) dropObjects(refs []catalog.Ref) error {
+// ForgetObjects forgets those of the refs' objects that no ref names any more.
+func (t *tx) ForgetObjects(refs []catalog.Ref) error {
 	set, err := column.JSON(catalog.KeysOf(refs, nil))
 	if err != nil {
 		return err

@@ -1,48 +1,21 @@
 package sqlite
 
 import (
-	"context"
-
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/column"
 	"github.com/strandline/strandline/segment"
 )
 
-// ResolveSettled ends the debts of slots that no ref names any more.
-func (d *DB) ResolveSettled(ctx context.Context, c segment.Chain, markers []catalog.MarkerRef) (resolved int, err error) {
-	err = d.write(ctx, "ResolveSettled", func(t *tx) error {
-		resolved, err = t.resolveSettled(c, markers)
-		return err
-	})
-	return resolved, err
-}
-
-func (t *tx) resolveSettled(c segment.Chain, markers []catalog.MarkerRef) (int, error) {
-	row, err := t.chain(c)
-	if err != nil {
-		return 0, err
-	}
-	rows, err := settledArgs(c, markers)
-	if err != nil {
-		return 0, err
+func (t *tx) FinishSlots(c segment.Chain, markers []catalog.MarkerRef, ids []segment.ID) (finished int, bytes int64, err error) {
+	rows := make([]settledArg, len(markers))
+	for i, m := range markers {
+		rows[i] = settledArg{m.ID, int64(ids[i]), m.Version}
 	}
 	done, bytes, err := t.settled(c, rows)
 	if err != nil {
-		return 0, err
+		return 0, 0, err
 	}
-	if err := t.settleDone(c, rows, done); err != nil || len(done) == 0 {
-		return 0, err
-	}
-	row.TransitBytes -= bytes
-	var since int64
-	if _, err := t.one("SELECT sealed FROM slot WHERE epoch = ? AND shard = ? AND owed = 1 AND "+column.NotKept("slot.key")+" ORDER BY id LIMIT 1", []any{c.Epoch, c.Shard}, &since); err != nil {
-		return 0, err
-	}
-	row.TransitSince = column.At(since)
-	if err := t.armTrim(c); err != nil {
-		return 0, err
-	}
-	return len(done), t.putChain(&row)
+	return len(done), bytes, t.settleDone(c, rows, done)
 }
 
 // settledArg is a settle marker with its slot's position.
@@ -50,18 +23,6 @@ type settledArg struct {
 	ID      string
 	Slot    int64
 	Version int64
-}
-
-func settledArgs(c segment.Chain, markers []catalog.MarkerRef) ([]settledArg, error) {
-	slots, err := catalog.SettleSlots(c, markers)
-	if err != nil {
-		return nil, err
-	}
-	out := make([]settledArg, len(markers))
-	for i, m := range markers {
-		out[i] = settledArg{m.ID, int64(slots[i]), m.Version}
-	}
-	return out, nil
 }
 
 // settled picks those whose marker stands at its version, whose slot owes (a void

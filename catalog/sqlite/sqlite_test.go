@@ -31,9 +31,11 @@ func openWith(t testing.TB, opt Options) *DB {
 }
 
 func TestConformance(t *testing.T) {
-	catalogtest.Run(t, func(t *testing.T, o catalogtest.Options) catalog.Catalog {
+	open := func(t *testing.T, o catalogtest.Options) catalog.Catalog {
 		d := openWith(t, Options{Path: filepath.Join(t.TempDir(), "catalog.db"), Clock: o.Clock, WindowRefs: o.WindowRefs})
 		t.Cleanup(func() { checkPlans(t, d) }) // before it is closed
 		return d
-	})
+	}
+	catalogtest.Run(t, open)
+	catalogtest.RunSerial(t, open)
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/serial"
 )
 
 // maxStreamPlans bounds streamPlans to about 2 MiB.
@@ -61,7 +62,7 @@ func (d *DB) planStreamOnly(ctx context.Context, r catalog.PlanRequest) (p catal
 			return d.inSession(ctx, "Plan", func(*tx) error { return ctx.Err() })(nil)
 		}
 		err := d.readOn(ctx, c, "Plan", func(t *tx) (err error) {
-			p, err = t.uninterrupted().plan(r)
+			p, err = serial.Plan(t.uninterrupted(), r)
 			return err
 		})
 		if err == nil {

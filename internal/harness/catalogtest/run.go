@@ -1,6 +1,8 @@
 package catalogtest
 
-import "testing"
+import (
+	"testing"
+)
 
 // Run runs the suite against an implementation.
 func Run(t *testing.T, open Open) {
@@ -86,6 +88,7 @@ func Run(t *testing.T, open Open) {
 		{"Sizes", testSizes},
 		{"SizesWithHoles", testSizesWithHoles},
 		{"TeardownBatches", testTeardownBatches},
+		{"ResolveTeardownsOfOtherDuty", testResolveTeardownsOfOtherDuty},
 		{"ForgetStreams", testForgetStreams},
 		{"TrimStreams", testTrimStreams},
 		{"DeletesNeedTheSameOwners", testDeletesNeedTheSameOwners},

@@ -92,6 +92,15 @@ func testTeardownBatches(t *testing.T, open Open) {
 	}
 }
 
+func testResolveTeardownsOfOtherDuty(t *testing.T, open Open) {
+	w := NewWorld(t, open)
+	w.OK(w.C.Arm(w.Ctx, catalog.DutyReapCheck, "obj/x", class, 0))
+	m, _ := w.Marker(catalog.DutyReapCheck, "obj/x")
+	w.Is(w.C.ResolveTeardowns(w.Ctx, []catalog.MarkerRef{m.MarkerRef}), catalog.ErrInvalid, "")
+	_, exists := w.Marker(catalog.DutyReapCheck, "obj/x")
+	Equal(t, "the reap-check exists", exists, true)
+}
+
 // testPlanStreams compares the batch with Plan.
 func testPlanStreams(t *testing.T, open Open) {
 	w := NewWorld(t, open)

@@ -52,65 +52,11 @@ func (c *Catalog) Init(ctx context.Context, deployment segment.UUID) (out catalo
 	return out, err
 }
 
-// SeedReadGrace sets the read grace unless somebody did.
-func (c *Catalog) SeedReadGrace(ctx context.Context, v time.Duration) (catalog.Margin, error) {
-	return c.seed(ctx, catalog.ReadGraceMargin(), v)
-}
+func (t *tx) Settings() (catalog.Settings, error) { return t.stands(), nil }
 
-// SeedOrphanGrace sets the orphan grace unless somebody did.
-func (c *Catalog) SeedOrphanGrace(ctx context.Context, v time.Duration) (catalog.Margin, error) {
-	return c.seed(ctx, catalog.OrphanGraceMargin(), v)
-}
-
-func (c *Catalog) seed(ctx context.Context, m catalog.SafetyMargin, v time.Duration) (out catalog.Margin, err error) {
-	if err := m.ValidateSeed(v); err != nil {
-		return out, err
-	}
-	err = c.write(ctx, "Seed "+m.Name, func(t *tx) error {
-		stands := m.Of(&t.settings)
-		if !stands.Seeded {
-			*stands = catalog.SeedMargin(v, t.now)
-		}
-		out = *stands
-		return nil
-	})
-	return out, err
-}
-
-// SetReadGrace changes the read grace, one old read grace from now.
-func (c *Catalog) SetReadGrace(ctx context.Context, v time.Duration) (catalog.Margin, error) {
-	return c.change(ctx, catalog.ReadGraceMargin(), v)
-}
-
-// SetOrphanGrace changes the orphan grace, one old orphan grace from now.
-func (c *Catalog) SetOrphanGrace(ctx context.Context, v time.Duration) (catalog.Margin, error) {
-	return c.change(ctx, catalog.OrphanGraceMargin(), v)
-}
-
-func (c *Catalog) change(ctx context.Context, m catalog.SafetyMargin, v time.Duration) (out catalog.Margin, err error) {
-	err = c.write(ctx, "Set "+m.Name, func(t *tx) (err error) {
-		if out, err = m.Change(&t.settings, v, t.now); err != nil {
-			return err
-		}
-		*m.Of(&t.settings) = out
-		return nil
-	})
-	if err != nil {
-		return catalog.Margin{}, err
-	}
-	return out, nil
-}
-
-// grace is how long whoever deletes has to wait.
-func (t *tx) grace() time.Duration {
-	if t.skip[ReadGrace] {
-		return 0
-	}
-	return t.settings.ReadGrace.Deleting(t.now, catalog.DefaultReadGrace)
-}
-
-func (t *tx) orphanGrace() time.Duration {
-	return t.settings.OrphanGrace.Deleting(t.now, catalog.DefaultOrphanGrace)
+func (t *tx) PutMargin(which catalog.SafetyMargin, m catalog.Margin) error {
+	*which.Of(&t.settings) = m
+	return nil
 }
 
 // RegisterAuditor renews one lease, forgets those that ran out, of duties too (a holder
@@ -137,33 +83,14 @@ func (c *Catalog) RegisterAuditor(ctx context.Context, id string, lease time.Dur
 	return live, err
 }
 
-// Audit appends a row.
-func (c *Catalog) Audit(ctx context.Context, kind, subject, detail string) error {
-	return c.write(ctx, "Audit", func(t *tx) error {
-		t.record(kind, subject, detail)
-		return nil
-	})
-}
-
-// AuditAll is Audit for many events in one transaction.
-func (c *Catalog) AuditAll(ctx context.Context, events []catalog.AuditRow) error {
-	return c.write(ctx, "AuditAll", func(t *tx) error {
-		for _, e := range events {
-			t.addEvent(e)
-		}
-		return nil
-	})
-}
-
-func (t *tx) record(kind, subject, detail string) {
-	t.addEvent(catalog.AuditRow{Kind: kind, Subject: subject, Detail: detail})
-}
-
-func (t *tx) addEvent(e catalog.AuditRow) {
-	t.lastAudit++
-	e.Seq, e.Time = t.lastAudit, cmp.Or(e.Time, t.now)
-	t.audit.set(e.Seq, e)
-	t.expireEvents()
+func (t *tx) AddEvents(events []catalog.AuditRow) error {
+	for _, e := range events {
+		t.lastAudit++
+		e.Seq, e.Time = t.lastAudit, cmp.Or(e.Time, t.now)
+		t.audit.set(e.Seq, e)
+		t.expireEvents()
+	}
+	return nil
 }
 
 // Server implements catalog.Catalog.

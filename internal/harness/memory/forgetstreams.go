@@ -27,7 +27,9 @@ func (c *Catalog) ForgetStreams(ctx context.Context, b catalog.ForgetBatch) (rem
 		}
 		for _, key := range b.Burned {
 			if in, ok := t.intent.get(key); ok && in.State == catalog.IntentBurned {
-				t.dropIntent(key)
+				if err := t.DeleteIntent(key); err != nil {
+					return err
+				}
 			}
 		}
 		for _, e := range b.Events {

@@ -8,14 +8,14 @@ import (
 	"github.com/strandline/strandline/catalog"
 )
 
-// leased says whether the holder has the lease of its duty, or of that marker.
-func (t *tx) leased(h catalog.Holder) bool {
+// Leased says whether the holder has the lease of its duty, or of that marker.
+func (t *tx) Leased(h catalog.Holder) (bool, error) {
 	k := markerKey{h.Duty, h.ID}
 	if l, ok := t.lease.get(k); ok && l.owner == h.Owner && t.now.Before(l.end) {
-		return true
+		return true, nil
 	}
 	m, ok := t.marker.get(k)
-	return ok && m.LeaseOwner == h.Owner && t.now.Before(m.LeaseEnd)
+	return ok && m.LeaseOwner == h.Owner && t.now.Before(m.LeaseEnd), nil
 }
 
 // LeaseDuty takes or renews the one lease of a duty on a chain.

@@ -25,7 +25,9 @@ func (c *Catalog) Load(ctx context.Context, pages iter.Seq[*catalog.LoadPage]) e
 			if err := t.loadStreams(p); err != nil {
 				return err
 			}
-			t.loadMarkers(p)
+			if err := t.loadMarkers(p); err != nil {
+				return err
+			}
 		}
 		return nil
 	})
@@ -35,7 +37,7 @@ func (t *tx) loadChains(p *catalog.LoadPage) error {
 	for i := range p.Chains {
 		row := copyChain(&p.Chains[i])
 		row.CondemnedAt, row.TransitSince = plain(row.CondemnedAt), plain(row.TransitSince)
-		if err := t.putChain(&row); err != nil {
+		if err := t.PutChain(&row); err != nil {
 			return err
 		}
 	}
@@ -51,16 +53,10 @@ func (t *tx) loadChains(p *catalog.LoadPage) error {
 
 func (t *tx) loadStreams(p *catalog.LoadPage) error {
 	for _, s := range p.Streams {
-		hash, err := catalog.StreamHash(s.Name)
-		if err != nil {
+		s.Created = plain(s.Created)
+		if err := t.InsertStreams([]*catalog.Stream{&s.Stream}, s.Shard); err != nil {
 			return err
 		}
-		if hash != "" {
-			t.streamHash.set(hashKey{hash, s.ID}, struct{}{})
-		}
-		s.Created = plain(s.Created)
-		t.putStream(&streamRow{Stream: s.Stream, lastShard: s.Shard})
-		t.lastStream = max(t.lastStream, s.ID)
 	}
 	for _, r := range p.Refs {
 		t.putRef(&r)
@@ -68,17 +64,17 @@ func (t *tx) loadStreams(p *catalog.LoadPage) error {
 	return nil
 }
 
-func (t *tx) loadMarkers(p *catalog.LoadPage) {
+func (t *tx) loadMarkers(p *catalog.LoadPage) error {
 	for _, group := range p.Markers {
-		t.armAll(group.Duty, group.Markers, group.DueIn(t.now))
+		if err := t.ArmAll(group.Duty, group.Markers, group.DueIn(t.now)); err != nil {
+			return err
+		}
 		if group.Reason == "" {
 			continue
 		}
 		for _, m := range group.Markers {
-			armed, _ := t.marker.get(markerKey{group.Duty, m.ID})
-			parked := *armed
-			parked.LastError = group.Reason
-			t.putMarker(&parked)
+			t.updateMarker(group.Duty, m.ID, func(parked *markerRow) { parked.LastError = group.Reason })
 		}
 	}
+	return nil
 }

@@ -2,25 +2,18 @@ package memory
 
 import (
 	"context"
-	"fmt"
-	"slices"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/segment"
 )
 
-// Marker is the standing one of a duty and id.
-func (c *Catalog) Marker(ctx context.Context, duty catalog.Duty, id string) (out catalog.Marker, err error) {
-	err = c.read(ctx, "Marker", func(t *tx) error {
-		m, ok := t.marker.get(markerKey{duty, id})
-		if !ok {
-			return fmt.Errorf("%w: marker %s %s", catalog.ErrNotFound, string(duty), id)
-		}
-		out = m.Marker
-		return nil
-	})
-	return out, err
+func (t *tx) Marker(d catalog.Duty, id string) (*catalog.Marker, time.Time, error) {
+	stored, ok := t.marker.get(markerKey{d, id})
+	if !ok {
+		return nil, time.Time{}, nil
+	}
+	return new(stored.Marker), stored.confirmed, nil
 }
 
 // version is a fresh one: never used before, by any marker.
@@ -38,25 +31,15 @@ func (t *tx) at(m catalog.MarkerRef) (*markerRow, bool) {
 	return have, have.Version == m.Version || t.skip[Version]
 }
 
-// movedOn is the conflict of a marker that is not at its version.
-func (t *tx) movedOn(verb string, m catalog.MarkerRef) error {
-	return catalog.MovedOn(verb, m, t.judging(m).Stands)
-}
-
-// arm creates the marker or raises the standing one's version.
-func (t *tx) arm(d catalog.Duty, id string, class segment.Class, in time.Duration) {
-	t.armAt(d, catalog.Armed{ID: id, Class: class}, in, t.version())
-}
-
-// armAll arms many markers of one duty, at one version.
-func (t *tx) armAll(d catalog.Duty, ms []catalog.Armed, in time.Duration) {
-	if len(ms) == 0 {
-		return
+func (t *tx) ArmAll(d catalog.Duty, markers []catalog.Armed, in time.Duration) error {
+	if len(markers) == 0 {
+		return nil
 	}
 	v := t.version()
-	for _, m := range ms {
+	for _, m := range markers {
 		t.armAt(d, m, in, v)
 	}
+	return nil
 }
 
 // armAt: the trim-check's own clock is kept: an early run must not reset it. Any arm
@@ -79,97 +62,102 @@ func (t *tx) armAt(d catalog.Duty, a catalog.Armed, in time.Duration, version in
 	t.putMarker(&m)
 }
 
-// Arm creates a marker, or raises the version of the one that stands.
-func (c *Catalog) Arm(ctx context.Context, duty catalog.Duty, id string, class segment.Class, in time.Duration) error {
-	if duty == "" || id == "" {
-		return catalog.Invalid("Arm", "duty %q, id %q", string(duty), id)
-	}
-	return c.write(ctx, "Arm", func(t *tx) error {
-		t.arm(duty, id, class, in)
-		return nil
-	})
-}
-
-// TakeDue leases markers that are due, earliest first.
-func (c *Catalog) TakeDue(ctx context.Context, k catalog.Take) (out []catalog.Marker, err error) {
-	if err := catalog.ValidateTake(&k); err != nil {
-		return nil, err
-	}
-	err = c.write(ctx, "TakeDue", func(t *tx) error {
-		out = t.take(&k)
-		return nil
-	})
-	return out, err
-}
-
-func (t *tx) take(k *catalog.Take) []catalog.Marker {
-	var due []*markerRow
-	for _, duty := range slices.Compact(slices.Sorted(slices.Values(k.Duties))) { // each a scan that stops at the limit
-		due = t.dueOf(duty, k, due)
-	}
-	slices.SortStableFunc(due, func(a, b *markerRow) int { return a.Due.Compare(b.Due) })
-	due = due[:min(len(due), k.Limit)]
-	out := make([]catalog.Marker, 0, len(due))
-	for _, have := range due {
-		m := *have
-		m.LeaseOwner, m.LeaseEnd, m.leaseVersion = k.Owner, t.now.Add(k.Lease), m.Version
-		t.putMarker(&m)
-		out = append(out, m.Marker)
-	}
-	return out
-}
-
-// dueOf appends a duty's markers that are due and not leased, earliest first.
-func (t *tx) dueOf(duty catalog.Duty, k *catalog.Take, due []*markerRow) []*markerRow {
-	n, until := 0, nanos(t.now.Add(k.Ahead))
-	for at, m := range t.markerDue.from(dueKey{duty: duty, due: minTime}) {
-		if at.duty != duty || at.due > until || n == k.Limit {
+func (t *tx) DueMarkers(d catalog.Duty, by time.Time, limit int) (due []catalog.Marker, _ error) {
+	last := nanos(by)
+	for at, m := range t.markerDue.from(dueKey{duty: d, due: minTime}) {
+		if at.duty != d || at.due > last || len(due) == limit {
 			break
 		}
 		if !t.now.Before(m.LeaseEnd) {
-			due = append(due, m)
-			n++
+			due = append(due, m.Marker)
 		}
 	}
-	return due
+	return due, nil
 }
 
 // minTime is below every due time.
 const minTime = -1 << 63
 
-// Resolve deletes a marker at its version. One that was armed meanwhile stays, and
-// loses the lease that was taken at the old version.
-func (c *Catalog) Resolve(ctx context.Context, m catalog.MarkerRef) error {
-	return c.write(ctx, "Resolve", func(t *tx) error {
-		if m.Duty == catalog.DutySettle {
-			if err := t.refuseSettle(m); err != nil {
-				return err
-			}
-		}
-		t.resolve(m)
-		return nil
-	})
+// updateMarker replaces a marker, if it exists, with a changed copy.
+func (t *tx) updateMarker(d catalog.Duty, id string, change func(*markerRow)) {
+	if stored, ok := t.marker.get(markerKey{d, id}); ok {
+		m := *stored
+		change(&m)
+		t.putMarker(&m)
+	}
 }
 
-// refuseSettle: a settle marker whose slot stands goes by ResolveSettled only, which
-// looks at the refs and keeps the transit's account.
-func (t *tx) refuseSettle(m catalog.MarkerRef) error {
-	c, id, err := catalog.ParseSettleID(m.ID)
-	if err != nil {
-		return err
-	}
-	if _, stands := t.slot.get(slotKey{c, id}); stands {
-		return catalog.Invalid("Resolve", "settle marker %s: its slot still exists, use ResolveSettled", m.ID)
+func (t *tx) LeaseMarkers(markers []catalog.Marker, owner string, end time.Time) error {
+	for i := range markers {
+		t.updateMarker(markers[i].Duty, markers[i].ID, func(m *markerRow) {
+			m.LeaseOwner, m.LeaseEnd, m.leaseVersion = owner, end, m.Version
+		})
 	}
 	return nil
 }
 
-func (t *tx) resolve(m catalog.MarkerRef) {
-	if have, ok := t.at(m); ok {
-		t.dropMarker(have)
-		return
+func (t *tx) Restart(ref catalog.MarkerRef, in time.Duration, confirmed time.Time) (found bool, _ error) {
+	stored, ok := t.at(ref)
+	if !ok {
+		return false, nil
 	}
-	t.unlease(m, true)
+	m := *stored
+	m.Version, m.Due = t.version(), t.now.Add(in)
+	m.Confirmed, m.confirmed = !confirmed.IsZero(), confirmed
+	m.Attempts, m.LastError = 0, ""
+	t.release(&m)
+	return true, nil
+}
+
+func (t *tx) MakeSettlesDue(ids []string) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	v := t.version()
+	for _, id := range ids {
+		t.updateMarker(catalog.DutySettle, id, func(m *markerRow) {
+			m.Version = v
+			if t.now.Before(m.Due) {
+				m.Due = t.now
+			}
+		})
+	}
+	return nil
+}
+
+func (t *tx) PutLastError(d catalog.Duty, id, text string) error {
+	t.updateMarker(d, id, func(m *markerRow) { m.LastError = text })
+	return nil
+}
+
+func (t *tx) DeleteMarkers(duties []catalog.Duty, ids []string) error {
+	for _, d := range duties {
+		for _, id := range ids {
+			if m, ok := t.marker.get(markerKey{d, id}); ok {
+				t.dropMarker(m)
+			}
+		}
+	}
+	return nil
+}
+
+func (t *tx) DeleteVoidMarker(c segment.Chain, id segment.ID) (found bool, _ error) {
+	s, slotExists := t.slot.get(slotKey{c, id})
+	m, markerExists := t.marker.get(markerKey{catalog.DutySettle, catalog.SettleID(c, id)})
+	if !slotExists || !s.Void || !markerExists {
+		return false, nil
+	}
+	t.dropMarker(m)
+	return true, nil
+}
+
+func (t *tx) Resolve(m catalog.MarkerRef) error {
+	if stored, ok := t.at(m); ok {
+		t.dropMarker(stored)
+	} else {
+		t.unlease(m, true)
+	}
+	return nil
 }
 
 // unlease ends the lease that was taken at a version which is no more.
@@ -191,19 +179,11 @@ func (t *tx) release(have *markerRow) {
 	t.putMarker(&m)
 }
 
-// Postpone moves a marker at its version and ends its lease.
-func (c *Catalog) Postpone(ctx context.Context, m catalog.MarkerRef, in time.Duration, cause string) error {
-	return c.write(ctx, "Postpone", func(t *tx) error {
-		t.postpone(m, in, cause)
-		return nil
-	})
-}
-
-func (t *tx) postpone(ref catalog.MarkerRef, in time.Duration, cause string) {
+func (t *tx) Postpone(ref catalog.MarkerRef, in time.Duration, cause string) error {
 	have, ok := t.at(ref)
 	if !ok {
 		t.unlease(ref, cause == "")
-		return
+		return nil
 	}
 	m := *have
 	m.Due, m.LeaseOwner, m.LeaseEnd, m.LastError = t.now.Add(in), "", time.Time{}, cause
@@ -212,15 +192,7 @@ func (t *tx) postpone(ref catalog.MarkerRef, in time.Duration, cause string) {
 		m.Attempts = 0
 	}
 	t.putMarker(&m)
-}
-
-// restart raises a marker's version and makes it due in a while, as if it had just
-// been armed, its lease over.
-func (t *tx) restart(have *markerRow, in time.Duration) *markerRow {
-	m := *have
-	m.Version, m.Due = t.version(), t.now.Add(in)
-	m.LeaseOwner, m.LeaseEnd, m.Attempts, m.LastError = "", time.Time{}, 0, ""
-	return &m
+	return nil
 }
 
 // NextDue is when TakeDue will next find something: a leased marker counts from its

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/serial"
 )
 
 // Options of a catalog. The zero value is a sound one.
@@ -24,13 +25,15 @@ type Options struct {
 
 // Catalog implements catalog.Catalog. Every verb is one critical section.
 type Catalog struct {
-	clock      func() time.Time
-	skip       map[Guard]bool
-	windowRefs int
+	serial.Catalog
+
+	clock func() time.Time
+	skip  map[Guard]bool
 
 	mu       sync.Mutex
 	closed   bool    // under mu
 	t        *tables // under mu
+	current  tx      // under mu: the transaction in flight
 	changes  uint64  // under mu
 	sessions int     // under mu: how many ended
 	mirrored bool    // under mu: mirroring has been enabled
@@ -40,13 +43,23 @@ var _ catalog.Catalog = (*Catalog)(nil)
 
 // New is an empty catalog.
 func New(opt Options) *Catalog {
-	c := &Catalog{clock: opt.Clock, skip: map[Guard]bool{}, windowRefs: max(opt.WindowRefs, 0), t: newTables()}
+	c := &Catalog{clock: opt.Clock, skip: map[Guard]bool{}, t: newTables()}
 	if c.clock == nil {
 		c.clock = time.Now
 	}
 	for g, on := range opt.Skip {
 		c.skip[g] = on
 	}
+	c.Catalog = serial.New(serial.Config{
+		Read: func(ctx context.Context, op string, body func(serial.Rows) error) error {
+			return c.read(ctx, op, func(t *tx) error { return body(t) })
+		},
+		Write: func(ctx context.Context, op string, body func(serial.Rows) error) error {
+			return c.write(ctx, op, func(t *tx) error { return body(t) })
+		},
+		WindowRefs: max(opt.WindowRefs, 0),
+		Guards:     c.guards(),
+	})
 	return c
 }
 
@@ -73,6 +86,8 @@ type tx struct {
 	skip map[Guard]bool
 }
 
+func (t *tx) Now() time.Time { return t.now }
+
 // read runs fn on the rows as they stand.
 func (c *Catalog) read(ctx context.Context, verb string, fn func(*tx) error) error {
 	c.mu.Lock()
@@ -81,7 +96,7 @@ func (c *Catalog) read(ctx context.Context, verb string, fn func(*tx) error) err
 	if err != nil {
 		return err
 	}
-	return typed(verb, fn(&t))
+	return typed(verb, fn(t))
 }
 
 // write runs fn, and takes back all that it wrote if it fails.
@@ -93,7 +108,7 @@ func (c *Catalog) write(ctx context.Context, verb string, fn func(*tx) error) er
 		return err
 	}
 	was := t.scalars
-	if err := fn(&t); err != nil {
+	if err := fn(t); err != nil {
 		for _, x := range t.all {
 			x.rollback()
 		}
@@ -107,17 +122,18 @@ func (c *Catalog) write(ctx context.Context, verb string, fn func(*tx) error) er
 	return nil
 }
 
-func (c *Catalog) begin(ctx context.Context, verb string) (tx, error) {
+func (c *Catalog) begin(ctx context.Context, verb string) (*tx, error) {
 	if c.closed {
-		return tx{}, fmt.Errorf("%w: the catalog is closed", catalog.ErrUnavailable)
+		return nil, fmt.Errorf("%w: the catalog is closed", catalog.ErrUnavailable)
 	}
 	if err := ctx.Err(); err != nil {
-		return tx{}, typed(verb, err)
+		return nil, typed(verb, err)
 	}
 	if err := catalog.CheckSession(ctx, verb, c.session); err != nil {
-		return tx{}, err
+		return nil, err
 	}
-	return tx{tables: c.t, now: plain(c.clock()), skip: c.skip}, nil
+	c.current = tx{tables: c.t, now: plain(c.clock()), skip: c.skip}
+	return &c.current, nil
 }
 
 // typed gives the error of a context that is over its kind, as every catalog does.

@@ -8,7 +8,7 @@ import (
 )
 
 func TestConformance(t *testing.T) {
-	catalogtest.Run(t, func(t *testing.T, o catalogtest.Options) catalog.Catalog {
+	open := func(t *testing.T, o catalogtest.Options) catalog.Catalog {
 		c := New(Options{Clock: o.Clock, WindowRefs: o.WindowRefs})
 		t.Cleanup(func() {
 			checkIndexes(t, c)
@@ -17,7 +17,9 @@ func TestConformance(t *testing.T) {
 			}
 		})
 		return c
-	})
+	}
+	catalogtest.Run(t, open)
+	catalogtest.RunSerial(t, open)
 }
 
 // checkIndexes: every order over the rows has the same rows, and nothing of a verb

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/serial"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/segment"
 )
@@ -136,7 +137,7 @@ func (m mirrorStore) Extents(ctx context.Context, c segment.Chain) (extents []mi
 }
 
 func (m mirrorStore) AckConsumer(ctx context.Context, c segment.Chain, term segment.Term, k segment.Consumer) error {
-	_, err := m.c.changeClosed(ctx, catalog.AckMirroredVerb, c, func(row *catalog.ChainRow) ([]segment.Consumer, bool, error) {
+	_, err := serial.ChangeConsumers(ctx, &m.c.Catalog, catalog.AckMirroredVerb, c, func(row *catalog.ChainRow) ([]segment.Consumer, bool, error) {
 		return catalog.MoveMirroredCursor(row, term, k)
 	})
 	return err

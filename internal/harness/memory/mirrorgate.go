@@ -66,8 +66,7 @@ func (t *tx) mirrorAcquired(row *catalog.ChainRow) {
 	}
 }
 
-// mirrorAbsorbed is part of AbsorbSlot. term is the chain's current term.
-func (t *tx) mirrorAbsorbed(a *catalog.Absorb, term segment.Term) error {
+func (t *tx) AbsorbMirrored(a *catalog.Absorb, term segment.Term) error {
 	slot := &a.Slot
 	if !t.mirroring || a.Void && !t.skip[mirrortable.GuardVoidPieces] {
 		return nil

@@ -12,14 +12,6 @@ import (
 // naming lists the refs that name a key, by (stream, epoch, first).
 func (t *tx) naming(key string) iter.Seq[*catalog.Ref] { return View{t.tables}.RefsOf(key) }
 
-// named counts the refs that name a key.
-func (t *tx) named(key string) (n int) {
-	for range t.naming(key) {
-		n++
-	}
-	return n
-}
-
 func (t *tx) isNamed(key string) bool { return View{t.tables}.Named(key) }
 
 // live gives a ref its stream's effective live_from. A ref that names a missing row
@@ -53,9 +45,9 @@ func (t *tx) checkObject(r *catalog.Ref) error {
 	return nil
 }
 
-// checkKinds stops a deleting verb if any ref has a kind that this build does not
+// CheckKinds stops a deleting verb if any ref has a kind that this build does not
 // know (K16).
-func (t *tx) checkKinds(verb string) error {
+func (t *tx) CheckKinds(verb string) error {
 	for _, r := range t.refOdd.all() {
 		return catalog.ErrUnknownKind(verb, r.Kind, r.Key)
 	}
@@ -77,18 +69,66 @@ func (t *tx) chainRefsFrom(k lastKey) iter.Seq[*catalog.Ref] {
 	}
 }
 
-// liveNaming appends the refs that name a key and are not dead, and notes the
-// live_from of their streams.
-func (t *tx) liveNaming(key string, refs []catalog.Ref, from map[int64]segment.Pos) ([]catalog.Ref, error) {
-	for r := range t.naming(key) {
-		l, err := t.live(r)
-		if err != nil {
-			return refs, err
-		}
-		if !l.Dead(l.LiveFrom) {
-			refs = append(refs, l.Ref)
-			from[l.StreamID] = l.LiveFrom
+// objectsFrom lists one ref of each object whose key is at or above from, by key. It
+// costs a look-up an object, however many refs name each.
+func (t *tx) objectsFrom(from string) iter.Seq[*catalog.Ref] {
+	return func(yield func(*catalog.Ref) bool) {
+		k := objectKey{key: from, refKey: refKey{stream: math.MinInt64}}
+		for {
+			var next *catalog.Ref
+			for _, r := range t.refName.from(k) {
+				next = r
+				break
+			}
+			if next == nil || !yield(next) {
+				return
+			}
+			k = objectKey{next.Key, refKey{math.MaxInt64, math.MaxUint32, math.MaxUint64}}
 		}
 	}
-	return refs, nil
 }
+
+// hasLive says whether a live ref names the key.
+func (t *tx) hasLive(key string) bool {
+	for r := range t.naming(key) {
+		if l, err := t.live(r); err == nil && !l.Dead(l.LiveFrom) {
+			return true
+		}
+	}
+	return false
+}
+
+// holding is where to look for the ref that holds a position: it begins at or below it.
+func (t *tx) holding(stream int64, at segment.Pos) refKey {
+	for k := range t.ref.below(refKey{stream, at.Epoch, at.Seq + 1}) {
+		if k.stream == stream {
+			return k
+		}
+		break
+	}
+	return refKey{stream: stream}
+}
+
+func (t *tx) InsertRefs(refs []catalog.Ref) error {
+	for i := range refs {
+		if err := t.checkObject(&refs[i]); err != nil {
+			return err
+		}
+	}
+	for i := range refs {
+		t.putRef(new(refs[i]))
+	}
+	return nil
+}
+
+func (t *tx) DeleteRefs(refs []catalog.Ref) error {
+	for i := range refs {
+		if stored, ok := t.ref.get(keyOf(&refs[i])); ok {
+			t.dropRef(stored)
+		}
+	}
+	return nil
+}
+
+// ForgetObjects has nothing to do, because each ref describes its own object here.
+func (*tx) ForgetObjects([]catalog.Ref) error { return nil }

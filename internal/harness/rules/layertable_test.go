@@ -64,7 +64,7 @@ var layers = map[string]layer{
 	},
 	"absorb": {"internal/absorb", "segment objstore catalog internal/recovery/witness internal/bucket/objread base"},
 	"catalog": {
-		folders: "catalog internal/catalog/bare internal/catalog/column",
+		folders: "catalog internal/catalog/bare internal/catalog/column internal/catalog/serial",
 		imports: "segment state storage base",
 	},
 	"objstore": {"objstore internal/bucket/doctor", "base"},

@@ -13,7 +13,7 @@ var boundVerbs = []string{"TrimStream", "TrimStreams", "DeleteStream", "TakeDue"
 
 // withoutSessionRule are the folders that need not call boundVerbs through dbsession.Run.
 var withoutSessionRule = []string{
-	"catalog", "internal/catalog/verbs", "internal/recovery/journal", // these implement the verbs
+	"catalog", "internal/catalog/serial", "internal/catalog/verbs", "internal/recovery/journal", // these implement the verbs
 	"internal/selftest",         // it times single verbs on its own data
 	"internal/recovery/rebuild", // it fills an empty catalog, so it cannot start again halfway
 }
