@@ -29,7 +29,7 @@ func (t *tx) resolveSettled(c segment.Chain, markers []catalog.MarkerRef) (int, 
 	// names is never named again.
 	var done []int64
 	var bytes int64
-	t.ask(`SELECT s.id, s.bytes FROM unnest($3::text[], $4::int8[], $5::int8[]) j(id, slot, version)
+	t.ask(`SELECT s.id, s.bytes FROM (SELECT DISTINCT * FROM unnest($3::text[], $4::int8[], $5::int8[]) given(id, slot, version)) j
  JOIN slot s ON s.epoch = $1::int8 AND s.shard = $2::int8 AND s.id = j.slot
  JOIN marker m ON m.duty = 'settle' AND m.id = j.id AND m.version = j.version
  WHERE s.owed AND NOT EXISTS (SELECT 1 FROM object o JOIN ref r ON r.object = o.id WHERE o.key = s.key) FOR UPDATE OF m`, func(scan column.Scan) error {

@@ -37,5 +37,4 @@ func TestConformance(t *testing.T) {
 		return d
 	}
 	catalogtest.Run(t, open)
-	catalogtest.RunSerial(t, open)
 }

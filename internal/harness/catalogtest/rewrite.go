@@ -192,3 +192,16 @@ func (w *World) walk(stream int64) {
 		}
 	}
 }
+
+func testResolveSettledRepeatedMarker(t *testing.T, open Open) {
+	w := NewWorld(t, open)
+	w.Absorb("a:1")
+	oneSlot := w.Row().TransitBytes
+	w.Absorb("b:1")
+	w.Settle("a")
+	settled := w.SettleMarkers()[0]
+	resolved, err := w.C.ResolveSettled(w.Ctx, w.Chain, []catalog.MarkerRef{settled, settled})
+	w.OK(err)
+	Equal(t, "transit bytes", w.Row().TransitBytes, oneSlot)
+	Equal(t, "resolved", resolved, 1)
+}

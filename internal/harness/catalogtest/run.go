@@ -59,6 +59,7 @@ func Run(t *testing.T, open Open) {
 		{"CommitAgain", testCommitAgain},
 		{"CommitUploads", testCommitUploads},
 		{"ResolveSettled", testResolveSettled},
+		{"ResolveSettledRepeatedMarker", testResolveSettledRepeatedMarker},
 		{"TailFillArmed", testTailFillArmed},
 		{"TailFillOfInterleavedObjects", testTailFillOfInterleavedObjects},
 		{"TailFillRules", testTailFillRules},

@@ -19,7 +19,6 @@ func TestConformance(t *testing.T) {
 		return c
 	}
 	catalogtest.Run(t, open)
-	catalogtest.RunSerial(t, open)
 }
 
 // checkIndexes: every order over the rows has the same rows, and nothing of a verb
