@@ -153,9 +153,9 @@ func (s *Session) pullCursor(ctx context.Context, id streamops.CursorID, r Range
 	q.OnOpen = func(o chainread.Open) { *open = o }
 	return s.recordPull(ctx, id, func(yield func(Row, error) bool) {
 		read, empty := s.localView().NewRead(q), true
-		err := read.Run(ctx, func(row Row, _ error) bool {
+		err := read.Run(ctx, func(row *Row) bool {
 			empty = false
-			return yield(row, nil)
+			return yield(*row, nil)
 		})
 		// The cursor can be at the end of a stream that has no uploaded row yet.
 		if err != nil && !errors.Is(err, catalog.ErrNotFound) {

@@ -63,11 +63,11 @@ func (s *Session) skipTrailing(ctx context.Context, id streamops.CursorID) {
 	}
 	q := s.unreadRows(ctx, id, Range{From: at.From, Token: at.Token, Limit: 1})
 	read, hasRow := s.localView().NewRead(q), false
-	err = read.Run(ctx, func(Row, error) bool {
+	err = read.Run(ctx, func(*Row) bool {
 		hasRow = true
 		return false
 	})
-	if hasRow || err != nil && !errors.Is(err, catalog.ErrNotFound) {
+	if failed := err != nil && !errors.Is(err, catalog.ErrNotFound); failed || hasRow {
 		return
 	}
 	aborted := read.LastAborted()

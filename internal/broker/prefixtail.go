@@ -61,11 +61,9 @@ func (t *prefixTail) run(ctx context.Context, out func(row *Row, read *chainread
 	end := tailCaughtUp
 	t.query.OnOpen = func(chainread.Open) { end = tailHeld }
 	read := t.session.view().NewRead(t.query)
-	var current Row // one variable escapes, instead of each row
 	var outErr error
-	err := read.Run(ctx, func(row Row, _ error) bool {
-		current = row
-		outErr = out(&current, read)
+	err := read.Run(ctx, func(row *Row) bool {
+		outErr = out(row, read)
 		return outErr == nil
 	})
 	if err := cmp.Or(outErr, err); err != nil {

@@ -358,12 +358,12 @@ func (r *prefixRead) hold(open chainread.Open) {
 	}
 }
 
-func (r *prefixRead) deliver(row Row, _ error) bool {
+func (r *prefixRead) deliver(row *Row) bool {
 	if row.Term != 0 && r.begun[row.Stream] == nil { // Advance gets only published rows
 		r.begun[row.Stream] = &streamProgress{name: row.Stream, at: row.Token().Pos()}
 	}
 	r.rows++
-	r.done = !r.yield(row, nil) || r.rows == r.q.Limit
+	r.done = !r.yield(*row, nil) || r.rows == r.q.Limit
 	return !r.done
 }
 

@@ -194,9 +194,11 @@ func (s chainSource) deliverDisk(ctx context.Context, log Log, last segment.Seq,
 	if p := r.q.Prefix; p != nil { // the trims of other streams need no lookup
 		all := rows
 		rows = func(yield func(coldload.ShardRow, error) bool) {
-			all(func(row coldload.ShardRow, err error) bool {
-				return err == nil && !p.Has(row.Stream) || yield(row, err)
-			})
+			for row, err := range all {
+				if omitted := err == nil && !p.Has(row.Stream); !omitted && !yield(row, err) {
+					return
+				}
+			}
 		}
 	}
 	trims := r.view.NewTrimFilter(r.chain)

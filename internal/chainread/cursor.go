@@ -64,7 +64,7 @@ type cursorState struct {
 	finished bool
 }
 
-// Position returns the position of a read with a Cursor. During a call of yield, it follows that row.
+// Position returns the position of a read with a Cursor. While a row is being delivered, it follows that row.
 func (r *Read) Position() streamops.ShardPosition {
 	return streamops.PublishedPosition(max(r.uploaded, r.cursor.row.NextSeq)).In(r.last.Term, r.next.Seq)
 }

@@ -64,7 +64,7 @@ func (v *View) ServeCursor(ctx, waiting context.Context, q Query, wait time.Dura
 	}
 	start.Resume = &Range{From: log.pos(max(end, 1))}
 	return start, func(yield func(Row, error) bool) {
-		r.yield = yield
+		r.out = func(row *Row) bool { return yield(*row, nil) }
 		switch err := (chainSource{r}).deliverSelected(ctx, log, end, liveAt); {
 		case errors.Is(err, errOpen), errors.Is(err, ErrReread): // the caller asks again
 			q.OnOpen(r.open)

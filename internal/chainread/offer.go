@@ -89,7 +89,8 @@ func (r *Read) refreshOutcomes() {
 // offer takes the next row of a source, and delivers it unless a rule hides it. An error ends the round.
 func (r *Read) offer(ctx context.Context, row *Row) error {
 	wanted := r.minTime <= row.Time && row.Time <= r.maxTime
-	if hasRules := len(row.Txn) > 0 || r.unverified != nil || r.q.Prefix != nil || r.content != nil; hasRules {
+	isSelected := r.q.Prefix == nil || r.selected && row.Stream == r.stream && r.relayed == nil
+	if isPlain := isSelected && len(row.Txn) == 0 && r.unverified == nil && r.content == nil; !isPlain {
 		var err error
 		if wanted, err = r.applyRules(ctx, row, wanted); err != nil {
 			r.interrupted = true
@@ -105,7 +106,7 @@ func (r *Read) offer(ctx context.Context, row *Row) error {
 		return r.reportOmitted(ctx)
 	}
 	r.left--
-	if !r.yield(*row, nil) || r.left == 0 {
+	if !r.out(row) || r.left == 0 {
 		r.interrupted = true
 		return errStop
 	}

@@ -48,7 +48,7 @@ type Read struct {
 	q      Query
 	chain  segment.Chain // that has the selection's unpublished rows
 	source source
-	yield  func(Row, error) bool
+	out    func(*Row) bool
 
 	began  time.Time
 	origin Origin // as of the latest lookup
@@ -85,7 +85,7 @@ func (v *View) NewRead(q Query) *Read {
 // Rows yields the rows of a query in order, each once, or ends with an error.
 func (v *View) Rows(ctx context.Context, q Query) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
-		if err := v.NewRead(q).Run(ctx, yield); err != nil {
+		if err := v.NewRead(q).Run(ctx, func(row *Row) bool { return yield(*row, nil) }); err != nil {
 			yield(Row{}, err)
 		}
 	}
@@ -103,14 +103,17 @@ func (v *View) Open(ctx context.Context, q Query) (Origin, iter.Seq2[Row, error]
 		if err := v.cannotAsk(q.Origin); err != nil && q.Origin.Err == nil && !mayEndEarly {
 			return q.Origin, Failed(err)
 		}
-		if q.Origin.Relayed = true; q.FromEnd { // a resumed read must not run on into newer rows
+		q.Origin.Relayed = true
+		if q.FromEnd { // a resumed read must not run on into newer rows
 			q.Limit = min(cmp.Or(q.Limit, q.Tail), q.Tail)
 		}
 	}
 	if onlyOwnerKnowsStart := q.Origin.Relayed && q.FromEnd; !onlyOwnerKnowsStart {
-		if err := v.prepare(ctx, &q); errors.Is(err, errStop) {
+		err := v.prepare(ctx, &q)
+		if errors.Is(err, errStop) {
 			return q.Origin, func(func(Row, error) bool) {}
-		} else if err != nil {
+		}
+		if err != nil {
 			return q.Origin, Failed(err)
 		}
 	}
@@ -157,9 +160,9 @@ func (r *Read) prepare(ctx context.Context) error {
 	return nil
 }
 
-// Run delivers the rows, and passes yield no error. It returns nil once yield has returned false.
-func (r *Read) Run(ctx context.Context, yield func(Row, error) bool) error {
-	r.began, r.yield = time.Now(), yield
+// Run passes each row to out, which must copy what it keeps. It returns nil once out has returned false.
+func (r *Read) Run(ctx context.Context, out func(*Row) bool) error {
+	r.began, r.out = time.Now(), out
 	if r.q.Cursor != nil {
 		defer r.q.Cursor.stopWatching()
 	}
@@ -180,8 +183,11 @@ func (r *Read) Run(ctx context.Context, yield func(Row, error) bool) error {
 // round reads as far as one source allows. It returns nil if the read is complete.
 func (r *Read) round(ctx context.Context) error {
 	if r.q.Cursor != nil {
-		if err := r.catchUp(ctx); err != nil || r.cursor.finished {
+		if err := r.catchUp(ctx); err != nil {
 			return err
+		}
+		if r.cursor.finished {
+			return nil
 		}
 	}
 	var err error
