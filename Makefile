@@ -69,7 +69,7 @@ test-rest:
 	@tools/stages test-long race-short test-disk + kafka-check
 
 release-check: ## everything that CI leaves out, resuming where this commit stopped (hours; PARTS="stores kafka ...")
-	@NO_RACE_PKGS='$(NO_RACE_PKGS)' tools/release-check $(PARTS)
+	@NO_RACE_PKGS='$(NO_RACE_PKGS)' tools/release-check $(PARTS) $(PART)
 
 # Many of these packages start servers with real deadlines, so fewer run at once.
 test-long: ## in full, the tests that make test skips or reduces, except those of clusters and the simulator
