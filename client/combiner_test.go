@@ -464,3 +464,31 @@ func TestCombinedAppendsResumeAfterAGap(t *testing.T) {
 		}
 	})
 }
+
+func TestCombinedAppenderDoesNotRepeatARefusedSequence(t *testing.T) {
+	inVirtualTime(t, 1, func(t *testing.T, d *fakeDeployment) {
+		c := d.knowingClient(Config{OnLoss: func(string, segment.Token) {}})
+		appender := c.NewAppender("own", AppendOptions{})
+		appendRow := func() {
+			if _, err := appender.Append(t.Context(), rowsOf("x")); err != nil {
+				t.Fatal(err)
+			}
+		}
+		appendRow()
+		appendRow()
+		name, refusals := appender.producer.Name, 0
+		d.refuse = func(_ *http.Request, a *fakeAppend) *Problem {
+			if a.Producer != name {
+				return nil
+			}
+			refusals++
+			return &Problem{Status: http.StatusConflict, Code: "sequence", Expect: new(uint64(2))}
+		}
+		wait := d.start(c, d.callsTo(10, 10))
+		appendRow()
+		wait()
+		if refusals != 1 {
+			t.Errorf("the refused sequence was sent %d times", refusals)
+		}
+	})
+}

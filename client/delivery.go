@@ -21,7 +21,7 @@ type delivery struct {
 
 var errSplit = errors.New("a request to several shards is slow")
 
-// deliver returns once each of the appends is settled, has failed or is abandoned.
+// deliver returns once each of the appends is decided, has failed or is abandoned.
 func (r *request) deliver(appends []*pendingAppend) {
 	d := delivery{client: r.queue.client, request: r}
 	if r.key.server != "" {
@@ -68,7 +68,7 @@ func (d delivery) resume(ctx context.Context, j *journey, appends []*pendingAppe
 			return
 		}
 		d.client.reuseBody(j.q)
-		shards := d.settleDecided(appends)
+		shards := d.splitDecided(appends)
 		if len(shards) != 1 {
 			d.resumeEach(ctx, a.server, shards)
 			return
@@ -124,8 +124,8 @@ func (d delivery) resumeEach(ctx context.Context, server string, shards [][]*pen
 	running.Wait()
 }
 
-// settleDecided settles the appends that another attempt would not change, and returns the others by shard.
-func (d delivery) settleDecided(appends []*pendingAppend) [][]*pendingAppend {
+// splitDecided finishes the appends that another attempt would not change, and returns the others by shard.
+func (d delivery) splitDecided(appends []*pendingAppend) [][]*pendingAppend {
 	var again []*pendingAppend
 	decided := make([]*pendingAppend, 0, len(appends))
 	for _, p := range appends {
@@ -135,7 +135,7 @@ func (d delivery) settleDecided(appends []*pendingAppend) [][]*pendingAppend {
 			decided = append(decided, p)
 		}
 	}
-	d.request.settle(decided)
+	d.request.finishDecided(decided)
 	return byShard(again, d.client.shards.reportedOrOne())
 }
 
@@ -154,7 +154,7 @@ func (d delivery) fail(ctx context.Context, appends []*pendingAppend, err error)
 	refusal, refused := errors.AsType[*Problem](err)
 	if refused && ctx.Err() == nil && refusal.maySpareSingleAppends() {
 		d.client.noteRefusedRoute(refusal)
-		d.request.settle(appends)
+		d.request.finishDecided(appends)
 		return
 	}
 	if refused && refusal.mayFollowWrite() {

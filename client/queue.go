@@ -28,7 +28,7 @@ import (
 //  3. The request merges the calls for one stream, and gives each append a producer and sequence unless
 //     it has them (request.go).
 //  4. The request is sent and retried, each shard's appends at their own pace (delivery.go).
-//  5. An append that a multi-stream request cannot settle gets a single-stream request, in sendAlone.
+//  5. An append that a multi-stream request cannot decide gets a single-stream request, in sendAlone.
 //  6. The caller gets its result, and a pooled producer returns to the pool.
 //
 // Stored once: an append keeps its producer and sequence through steps 4 and 5, and also its rows once
@@ -81,6 +81,10 @@ const (
 // errSendAlone makes a queued call send its own request. None of its rows are stored.
 var errSendAlone = errors.New("the append needs a request of its own")
 
+// errResume makes an Appender's call report a loss and resume in its own goroutine, so that
+// Config.OnLoss runs before it returns, and nothing is sent after it has left.
+var errResume = errors.New("the shard has lost the append's predecessor")
+
 func newQueue(c *Client, l limits) *queue {
 	return &queue{
 		client: c, limits: l, aloneUpTo: fewCalls, aloneFromBytes: gatherBytes,
@@ -130,6 +134,10 @@ func (q *queue) send(ctx context.Context, call *queuedCall) error {
 		return q.sendNow(ctx, p)
 	}
 	err := q.await(&call.caller, watched)
+	if errors.Is(err, errResume) {
+		q.resume(p)
+		return q.sendNow(ctx, p)
+	}
 	if errors.Is(err, errSendAlone) {
 		return q.sendNow(ctx, p)
 	}
@@ -191,10 +199,11 @@ func (q *queue) drain(planned ...*lane) {
 	q.running.Wait()
 }
 
-// sendNow sends a call that does without a lane. Until the pool lends to such calls, it gets a key.
+// sendNow sends a call that does without a lane. It gets an idempotency key until keyedAppends appends have
+// succeeded, and a pooled producer after that. A Batcher's call always gets a producer.
 func (q *queue) sendNow(ctx context.Context, p *pendingAppend) error {
 	// Only a producer's sequence reveals a loss to a token that cannot read.
-	if p.source == fromPool && (q.watchesForLoss || q.client.shards.settled()) {
+	if p.source == fromPool && (q.watchesForLoss || q.client.shards.isTrusted()) {
 		q.borrowProducer(p)
 	}
 	return q.sendAlone(ctx, p)
@@ -204,8 +213,7 @@ func (q *queue) sendNow(ctx context.Context, p *pendingAppend) error {
 func (q *queue) sendAlone(ctx context.Context, p *pendingAppend) error {
 	err := q.client.post(ctx, p)
 	if p.mustResume(err) {
-		q.client.reportLoss(p.producer.Last.ofStream)
-		p.producer.Resume()
+		q.resume(p)
 		err = q.client.post(ctx, p)
 	}
 	if err != nil {
@@ -214,6 +222,11 @@ func (q *queue) sendAlone(ctx context.Context, p *pendingAppend) error {
 	}
 	q.succeeded(ctx, p)
 	return nil
+}
+
+func (q *queue) resume(p *pendingAppend) {
+	q.client.reportLoss(p.producer.Last.ofStream)
+	p.producer.Resume()
 }
 
 func (q *queue) borrowProducer(p *pendingAppend) {

@@ -48,7 +48,7 @@ func (q *queue) startRequest(t turn, appends []*pendingAppend) {
 	})
 }
 
-// sendPlanned leaves an append that would have a multi-stream request to itself to the second pass of appendAll.
+// sendPlanned skips a multi-stream request with one append, which the second pass of appendAll sends.
 func (r *request) sendPlanned(appends []*pendingAppend) {
 	if r.key.singleStreams || len(appends) > 1 {
 		r.send(appends)
@@ -209,9 +209,9 @@ func (r *request) retrying(appends []*pendingAppend, reason error) {
 	}
 }
 
-// settle takes appends that another multi-stream attempt would not change. One with neither a result
+// finishDecided takes appends that another multi-stream attempt would not change. One with neither a result
 // nor a refusal needs a single-stream request.
-func (r *request) settle(appends []*pendingAppend) {
+func (r *request) finishDecided(appends []*pendingAppend) {
 	if r.key.planned {
 		return // the second pass of appendAll sends those without a result
 	}
@@ -220,6 +220,8 @@ func (r *request) settle(appends []*pendingAppend) {
 		switch {
 		case p.acknowledged():
 			r.queue.succeeded(r.ctx, p)
+		case p.source == fromAppender && p.mustResume(p.refusal):
+			p.err = errResume
 		case p.refusal == nil, p.mustResume(p.refusal):
 			r.singles.Go(func() { r.sendAlone(p) })
 			continue

@@ -37,8 +37,8 @@ func (s *shardCount) reported() uint32 {
 
 func (s *shardCount) reportedOrOne() uint32 { return max(s.reported(), 1) }
 
-// settled reports whether enough appends have succeeded to trust an inferred number.
-func (s *shardCount) settled() bool { return s.appends.Load() >= keyedAppends }
+// isTrusted reports whether enough appends have succeeded to trust an inferred number.
+func (s *shardCount) isTrusted() bool { return s.appends.Load() >= keyedAppends }
 
 func (s *shardCount) expectedChain(stream string) segment.Chain {
 	known := s.current.Load()
@@ -55,7 +55,7 @@ func (s *shardCount) learn(epoch segment.Epoch, shards uint32) {
 
 // infer corrects the number if it does not explain where an append was stored.
 func (s *shardCount) infer(stream string, storedIn segment.Chain) {
-	if !s.settled() {
+	if !s.isTrusted() {
 		s.appends.Add(1)
 	}
 	known := s.current.Load()

@@ -36,9 +36,10 @@ import (
 //
 // # Locks
 //
-// Only enqueueLocked runs under the append lock, sequencer.mu. There the log assigns seqs, and the
-// index, the producer table and the partition's offsets learn of each frame in the log's order. The locks of those
-// four are taken after it. It is not held while waiting for the catalog, the bucket or the append's fsync.
+// Of these steps, only enqueueLocked runs under the append lock, sequencer.mu. There the log assigns seqs, and the
+// index, the producer table and the partition's offsets learn of each frame in the log's order. Each of them, and
+// the log, has a lock that is taken after it. The sequencer also holds it while it recovers from a refused write.
+// It is not held while waiting for the catalog, the bucket or the append's fsync.
 //
 // The earlier steps may wait for the catalog and the bucket, so their findings can be outdated by the time the
 // lock is held. Before it writes anything, enqueueLocked confirms those that another append or a delete can
@@ -189,15 +190,15 @@ func (p *appendPipeline) store(ctx context.Context, q *request) (Result, error) 
 	if q.awaited {
 		defer p.WAL().Release()
 	}
-	res, err := p.answer(ctx, q, &queued)
+	res, err := p.awaitResult(ctx, q, &queued)
 	if err != nil && hasFailed(queued.ticket) {
 		return Result{}, p.durability.partly(ctx, frames, queued, err)
 	}
 	return res, err
 }
 
-// answer has the steps commit and acknowledge, unless the second is left to Writer.Confirm.
-func (p *appendPipeline) answer(ctx context.Context, q *request, queued *queuedFrames) (Result, error) {
+// awaitResult waits for the fsync, and then for the acknowledgement, unless that is left to Writer.Confirm.
+func (p *appendPipeline) awaitResult(ctx context.Context, q *request, queued *queuedFrames) (Result, error) {
 	end, err := p.durability.awaitCommit(ctx, queued.ticket, queued.first, queued.last)
 	if err != nil {
 		return Result{}, err

@@ -126,7 +126,7 @@ func (j *importJob) turn(ctx context.Context) error {
 	return j.enqueue(ctx, partitions.NewImport(j.stream, from, j.frames[:n], j.closed), size)
 }
 
-// enqueue has the steps admit and enqueue, and advances the job past the frames that the log has accepted.
+// enqueue admits frames and hands them to the log. It advances the job past the frames that the log has accepted.
 func (j *importJob) enqueue(ctx context.Context, a *partitions.Append, size int64) error {
 	if err := j.pipeline.admission.admitBytes(size); err != nil {
 		return err

@@ -276,7 +276,7 @@ type queuedBatch struct {
 	follows bool            // an earlier batch of the burst requests the upload
 }
 
-// await has the steps commit and acknowledge.
+// await waits for the fsync, and then for the acknowledgement.
 func (b *batchPlacer) await(ctx context.Context, batch queuedBatch) error {
 	p := b.pipeline
 	if batch.burst != nil && awaitClosed(ctx, batch.burst) == nil {

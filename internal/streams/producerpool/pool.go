@@ -87,5 +87,7 @@ func (pool *Pool[T]) Put(p Producer[T], storedIn segment.Chain) {
 	if pool.idle == nil || storedIn.Epoch != pool.epoch {
 		pool.epoch, pool.idle = storedIn.Epoch, map[segment.Shard][]Producer[T]{}
 	}
-	pool.idle[storedIn.Shard] = append(pool.idle[storedIn.Shard], p)
+	if idle := pool.idle[storedIn.Shard]; len(idle) < segment.MaxProducers { // the shard remembers no more
+		pool.idle[storedIn.Shard] = append(idle, p)
+	}
 }
