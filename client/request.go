@@ -220,7 +220,7 @@ func (r *request) finishDecided(appends []*pendingAppend) {
 		switch {
 		case p.acknowledged():
 			r.queue.succeeded(r.ctx, p)
-		case p.source == fromAppender && p.mustResume(p.refusal):
+		case p.source == fromAppender && p.refusal != nil && p.mustResume(p.refusal):
 			p.err = errResume
 		case p.refusal == nil, p.mustResume(p.refusal):
 			r.singles.Go(func() { r.sendAlone(p) })

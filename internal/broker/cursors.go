@@ -99,7 +99,7 @@ func (s *Session) unlessIncomplete(origin Origin, limit int, rows iter.Seq2[Row,
 
 // cursorPull saves the first read if it is likely to find nothing, and the owner can confirm that.
 func (s *Session) cursorPull(ctx context.Context, id streamops.CursorID, r Range, likelyIdle bool) waitingPull {
-	open := new(chainread.Open)
+	open := new(chainread.OpenTransaction)
 	return waitingPull{Session: s, open: open, src: &streamSource{s.epoch, id.Stream}, pull: func() iter.Seq2[Row, error] {
 		idle := likelyIdle && s.isIdle(ctx, id)
 		likelyIdle = false
@@ -136,7 +136,7 @@ func (b *Broker) isIdle(ctx context.Context, id streamops.CursorID) bool {
 	return true
 }
 
-func (s *Session) pullCursor(ctx context.Context, id streamops.CursorID, r Range, open *chainread.Open) iter.Seq2[Row, error] {
+func (s *Session) pullCursor(ctx context.Context, id streamops.CursorID, r Range, open *chainread.OpenTransaction) iter.Seq2[Row, error] {
 	var opened streamops.Opened
 	err := s.AuthorizeCursor(access.Read, id) // the token may have been revoked during the wait
 	fromCursor := r.From == segment.Pos{}
@@ -150,7 +150,7 @@ func (s *Session) pullCursor(ctx context.Context, id streamops.CursorID, r Range
 		return failed(err)
 	}
 	q := s.unreadRows(ctx, id, r)
-	q.OnOpen = func(o chainread.Open) { *open = o }
+	q.OnOpen = func(o chainread.OpenTransaction) { *open = o }
 	return s.recordPull(ctx, id, func(yield func(Row, error) bool) {
 		read, empty := s.localView().NewRead(q), true
 		err := read.Run(ctx, func(row *Row) bool {

@@ -59,7 +59,7 @@ func (s *Session) newPrefixTail(o tailOptions, allowed access.Prefixes, chain se
 // run passes each row to out, whose error ends the read. A row's bytes are valid only during the call.
 func (t *prefixTail) run(ctx context.Context, out func(row *Row, read *chainread.Read) error) (tailEnd, error) {
 	end := tailCaughtUp
-	t.query.OnOpen = func(chainread.Open) { end = tailHeld }
+	t.query.OnOpen = func(chainread.OpenTransaction) { end = tailHeld }
 	read := t.session.view().NewRead(t.query)
 	var outErr error
 	err := read.Run(ctx, func(row *Row) bool {

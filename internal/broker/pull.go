@@ -23,7 +23,7 @@ func (s *Session) PullConsumer(ctx context.Context, ref ShardRef, name string, l
 	if err := s.Authorize(access.Read); err != nil {
 		return failed(err)
 	}
-	c, open := s.Chain(ref), new(chainread.Open)
+	c, open := s.Chain(ref), new(chainread.OpenTransaction)
 	return waitingPull{
 		Session: s, src: &chainSource{s.epoch, c}, open: open,
 		pull: func() iter.Seq2[Row, error] { return s.pullConsumer(ctx, ref, name, limit, open) },
@@ -32,7 +32,7 @@ func (s *Session) PullConsumer(ctx context.Context, ref ShardRef, name string, l
 	}.rows(ctx, wait)
 }
 
-func (s *Session) pullConsumer(ctx context.Context, ref ShardRef, name string, limit int, open *chainread.Open) iter.Seq2[Row, error] {
+func (s *Session) pullConsumer(ctx context.Context, ref ShardRef, name string, limit int, open *chainread.OpenTransaction) iter.Seq2[Row, error] {
 	if err := s.Authorize(access.Read); err != nil {
 		return failed(err)
 	}
@@ -74,7 +74,7 @@ type consumerPull struct {
 	yield func(Row, error) bool
 	sent  int
 
-	open *chainread.Open
+	open *chainread.OpenTransaction
 }
 
 func (p *consumerPull) run(ctx context.Context) error {
@@ -182,9 +182,9 @@ func (p *consumerPull) pullClosed(ctx context.Context, closed *catalog.ChainRow)
 func (p *consumerPull) coldPull(ctx context.Context, c segment.Chain, k localtier.ConsumerStatus) iter.Seq2[coldload.ShardRow, error] {
 	return func(yield func(coldload.ShardRow, error) bool) {
 		empty := true
-		*p.open = chainread.Open{}
+		*p.open = chainread.OpenTransaction{}
 		unread := Range{From: segment.Pos{Epoch: c.Epoch, Seq: k.Cursor + 1}, Limit: p.limit}
-		for row, err := range p.localView().Rows(ctx, chainread.Query{Chain: c, Range: unread, Local: true, OnOpen: func(o chainread.Open) { *p.open = o }}) {
+		for row, err := range p.localView().Rows(ctx, chainread.Query{Chain: c, Range: unread, Local: true, OnOpen: func(o chainread.OpenTransaction) { *p.open = o }}) {
 			if empty = false; !yield(row.ShardRow, err) {
 				return
 			}

@@ -33,7 +33,7 @@ func (s *Session) Read(ctx context.Context, stream string, r Range) (Origin, ite
 	if r.Filter != nil && r.FromEnd && r.Tail > 0 {
 		return s.readLastMatches(ctx, stream, r)
 	}
-	return s.view().Open(ctx, chainread.Query{Stream: stream, Range: r, OnOpen: s.noteOpen})
+	return s.view().Begin(ctx, chainread.Query{Stream: stream, Range: r, OnOpen: s.noteOpen})
 }
 
 func (s *Session) checkStreamRead(ctx context.Context, stream string, r *Range) error {
@@ -61,7 +61,7 @@ func (s *Session) ReadShard(ctx context.Context, ref ShardRef, r Range) (Origin,
 	if err := s.checkShardRead(ctx, c, &r); err != nil {
 		return Origin{}, failed(err)
 	}
-	return s.view().Open(ctx, chainread.Query{Chain: c, Range: r, OnOpen: s.noteOpen})
+	return s.view().Begin(ctx, chainread.Query{Chain: c, Range: r, OnOpen: s.noteOpen})
 }
 
 func (s *Session) checkShardRead(ctx context.Context, c segment.Chain, r *Range) error {

@@ -347,7 +347,7 @@ func (r *prefixRead) readRecent(ctx context.Context, from segment.Seq) error {
 }
 
 // hold ends a stream at an open transaction.
-func (r *prefixRead) hold(open chainread.Open) {
+func (r *prefixRead) hold(open chainread.OpenTransaction) {
 	r.session.noteOpen(open)
 	if open.Stream == "" { // an owner has ended it
 		return

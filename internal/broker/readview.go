@@ -57,7 +57,7 @@ func (s *Session) view() *chainread.View {
 	return v
 }
 
-func (s *Session) noteOpen(chainread.Open) { s.stoppedAtOpen.Store(true) }
+func (s *Session) noteOpen(chainread.OpenTransaction) { s.stoppedAtOpen.Store(true) }
 
 // owners implements chainread.Owners.
 type owners struct {

@@ -21,7 +21,7 @@ type waitingPull struct {
 	src  source
 	pull func() iter.Seq2[Row, error]
 	// open is where pull has stopped at a Kafka transaction, or zero.
-	open *chainread.Open
+	open *chainread.OpenTransaction
 	// pollsCatalog reports whether rows can become available without a new commit. It may be nil.
 	pollsCatalog func() bool
 }
@@ -44,7 +44,7 @@ func (w waitingPull) rows(ctx context.Context, wait time.Duration) iter.Seq2[Row
 		defer release()
 		for !w.pullOnce(ctx, yield) {
 			open := w.open.Transaction
-			*w.open = chainread.Open{}
+			*w.open = chainread.OpenTransaction{}
 			if open == 0 && !await() || open != 0 && w.Outcomes().Wait(waiting, open) != nil {
 				if ctx.Err() != nil {
 					yield(Row{}, context.Cause(ctx))

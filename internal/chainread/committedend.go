@@ -67,7 +67,7 @@ type committedSpan struct {
 }
 
 func (v *View) scanCommitted(ctx context.Context, stream string, r Range) (span committedSpan, _ error) {
-	q := Query{Stream: stream, Range: r, Local: true, OnOpen: func(o Open) { span.open = o.At }, prepared: true}
+	q := Query{Stream: stream, Range: r, Local: true, OnOpen: func(o OpenTransaction) { span.open = o.At }, prepared: true}
 	for row, err := range v.Rows(ctx, q) {
 		if err != nil {
 			return span, err

@@ -191,6 +191,7 @@ func (r *Read) scanPublished(ctx context.Context, last segment.Seq) error {
 func (r *Read) scanForCursor(ctx context.Context, last segment.Seq) error {
 	c := r.q.Cursor
 	if last == 0 && c.OnlyCounts && !r.view.MayHaveMirrored(ctx, r.chain) {
+		r.unverified = nil // no row follows
 		return nil
 	}
 	err := chainSource{r}.scan(ctx, last)

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -38,8 +37,8 @@ func (r *Read) readAllTurns(ctx context.Context, at Origin) error {
 	if log.Term != at.Term {
 		return &localtier.NotOwnerError{Stream: r.q.Stream, Shard: at.Chain.Shard}
 	}
-	if _, end, err := log.Span(ctx); err == nil && r.ownEnd == 0 {
-		r.ownEnd = end
+	if r.q.Local && r.q.ownEnd == 0 {
+		r.q.ownEnd = r.view.ownEnd(ctx, at)
 	}
 	for ; r.turns < MaxTurns; r.turns++ {
 		r.enterHistory(log.Term)
@@ -59,10 +58,23 @@ func (r *Read) readAllTurns(ctx context.Context, at Origin) error {
 	return ErrTooManyTurns
 }
 
+// ownEnd returns the seq after the rows of this process's log, or 0 unless that is serving in an origin's term.
+func (r *Reader) ownEnd(ctx context.Context, o Origin) segment.Seq {
+	log := r.LogOf(o.Chain)
+	if o.Term == 0 || log.Term != o.Term {
+		return 0
+	}
+	_, end, err := log.Span(ctx)
+	if err != nil {
+		return 0
+	}
+	return end
+}
+
 // readAfterHandover completes a read whose shard has moved away, if that has published the rows which the log had
 // at the start. Later ones would get tokens of the wrong term.
 func (r *Read) readAfterHandover(ctx context.Context, moved error) error {
-	end := r.ownEnd
+	end := r.q.ownEnd
 	if to := r.q.To; to.Epoch == r.chain.Epoch && to.Seq < end {
 		end = to.Seq + 1
 	}
@@ -84,7 +96,10 @@ func (r *Read) readAfterHandover(ctx context.Context, moved error) error {
 // publishedUpTo reports whether the bucket has a term's rows before end, which is 0 if the
 // shard had already moved. After a takeover, other rows can have their positions.
 func (r *Reader) publishedUpTo(ctx context.Context, chain segment.Chain, term segment.Term, end segment.Seq) bool {
-	if end == 1 || end == 0 && term == 0 {
+	switch end {
+	case 0: // only a read that claims no term can do without the end
+		return term == 0
+	case 1:
 		return true
 	}
 	row, err := r.Catalog.Chain(ctx, chain)
@@ -93,10 +108,6 @@ func (r *Reader) publishedUpTo(ctx context.Context, chain segment.Chain, term se
 	}
 	if term == 0 || row.Term == term {
 		return row.NextSeq >= end
-	}
-	if end == 0 {
-		clean, err := stranded.CleanTerms(ctx, r.Catalog, chain)
-		return err == nil && slices.Contains(clean, term)
 	}
 	terms, err := r.Catalog.Terms(ctx, chain)
 	return err == nil && slices.ContainsFunc(terms, func(t catalog.TermRow) bool { return t.Term <= term && t.LastSeq+1 >= end })

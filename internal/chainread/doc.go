@@ -8,7 +8,7 @@
 //     the disk (disk.go). If another owner may have rows, read the bucket and ask that owner for the
 //     rest (owner.go).
 //  2. Without an owner to read from, or after it has failed, read the bucket and the mirror.
-//  3. Prove. The read ends if the [Origin], which was looked up before those rows, shows that no
+//  3. Check. The read ends if the [Origin], which was looked up before those rows, shows that no
 //     other row was acknowledged. Otherwise it waits for a shard that is moving, or fails with an
 //     [IncompleteError]. A [Cursor] can wait for new rows instead.
 //

@@ -17,6 +17,7 @@ var (
 	// ErrUnpublished means that a shard may have acknowledged rows that a delete or a read would miss.
 	ErrUnpublished = errors.New("a shard may have unpublished rows")
 	// ErrOpenTransaction means that a read could not reach the last position that it named.
+	// With io.EOF, it marks the normal end of an Upstream that stopped at such a transaction.
 	ErrOpenTransaction = errors.New("a Kafka transaction is still open")
 	// ErrReread means that a row's abort may have been cleaned up and forgotten since the row was read.
 	ErrReread = errors.New("the row must be read again")

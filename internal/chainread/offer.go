@@ -28,7 +28,7 @@ type progress struct {
 	// interrupted means that the round's error is from offer, and not from the source.
 	interrupted bool
 
-	open        Open
+	open        OpenTransaction
 	lastAborted segment.Token
 }
 
@@ -155,7 +155,7 @@ func (r *Read) isCommitted(ctx context.Context, row *Row) (bool, error) {
 		r.lastAborted = row.Token()
 		return false, nil
 	}
-	r.open = Open{Transaction: r.commits.Latest(), Stream: row.Stream, At: row.Token().Pos()}
+	r.open = OpenTransaction{Transaction: r.commits.Latest(), Stream: row.Stream, At: row.Token().Pos()}
 	if !r.holdsStreams() {
 		return false, errOpen
 	}
@@ -169,8 +169,7 @@ func (r *Read) holdsStreams() bool { return r.q.Prefix != nil && r.q.Cursor == n
 
 // stopAtOpen fails a read that has promised its client a last position, after which the client might continue.
 func (r *Read) stopAtOpen() error {
-	promised := r.q.To != segment.Pos{} && r.q.Origin != Origin{}
-	if promised && r.open.Transaction != 0 {
+	if r.q.mustReachTo && r.open.Transaction != 0 {
 		return fmt.Errorf("%w at row %s of stream %q, so the read cannot reach %s; retry later, or see strandline transactions list",
 			ErrOpenTransaction, r.open.At, r.open.Stream, r.q.To)
 	}

@@ -47,7 +47,7 @@ func (o Origin) TermIn(e segment.Epoch) segment.Term {
 	return 0
 }
 
-// NeedsNoOwner is the proof that a read is complete: this process has all rows that it should return.
+// NeedsNoOwner decides whether a read is complete: this process has all rows that it should return.
 // The origin must have been looked up before the rows were read.
 func (r *Reader) NeedsNoOwner(o Origin) bool { return o.Complete() || r.Indexed }
 

@@ -97,7 +97,7 @@ func (r *Read) readOwner(ctx context.Context, at Origin) error {
 		if err := r.readBeforeOwner(ctx); err != nil {
 			return err
 		}
-		r.publishedRead = true
+		r.publishedRead, r.began = true, time.Now() // the wait for a moving shard starts here
 	}
 	up, err := r.view.Owners.Read(ctx, at.Owner, r.remoteRead(at.Chain))
 	if err != nil {
@@ -183,7 +183,7 @@ func (r *Read) endOfResponse(err error) error {
 	case !errors.Is(err, io.EOF):
 		return r.ownerError(err)
 	case errors.Is(err, ErrOpenTransaction):
-		r.open = Open{}
+		r.open = OpenTransaction{}
 		return errOpen
 	}
 	return nil

@@ -49,13 +49,16 @@ type Query struct {
 	// TermIn gives the published rows of an epoch a term for their tokens. The default is that of Origin.
 	TermIn func(segment.Epoch) segment.Term
 	// OnOpen, if set, is called when the read omits rows because a Kafka transaction is open.
-	OnOpen func(Open)
+	OnOpen func(OpenTransaction)
 
-	prepared bool // see View.prepare
+	// View.Begin sets these.
+	prepared    bool        // the start is known, and the range needs no check for losses
+	mustReachTo bool        // an open transaction before To is an error
+	ownEnd      segment.Seq // follows the rows that this process's log had when the read began; 0 if unknown
 }
 
-// Open is where an open Kafka transaction stops a read. It is zero if only another process knows that.
-type Open struct {
+// OpenTransaction is where an open Kafka transaction stops a read. It is zero if only another process knows that.
+type OpenTransaction struct {
 	Transaction txn.Number
 	Stream      string
 	At          segment.Pos

@@ -53,8 +53,6 @@ type Read struct {
 	began  time.Time
 	origin Origin // as of the latest lookup
 	turns  int    // how often the next row had left the disk
-	// ownEnd is the seq after the rows that this process's log had when the read began, or 0.
-	ownEnd segment.Seq
 	// publishedRead means that the bucket need not be read again before an owner is asked.
 	publishedRead bool
 	// relayed has each stream's last row from an owner; see readOwnerRows.
@@ -91,13 +89,15 @@ func (v *View) Rows(ctx context.Context, q Query) iter.Seq2[Row, error] {
 	}
 }
 
-// Open is Rows for a client that is told where the rows come from before it gets them. It refuses at once
+// Begin is Rows for a client that is told where the rows come from before it gets them. It refuses at once
 // a read that cannot be completed, and fails one that stops at an open transaction before q.To.
-func (v *View) Open(ctx context.Context, q Query) (Origin, iter.Seq2[Row, error]) {
+func (v *View) Begin(ctx context.Context, q Query) (Origin, iter.Seq2[Row, error]) {
 	q.Origin = v.locate(ctx, &q)
+	q.mustReachTo = q.To != segment.Pos{}
 	if q.Published {
 		q.Origin.Term = 0
 	}
+	q.ownEnd = v.ownEnd(ctx, q.Origin)
 	if !q.Published && !v.NeedsNoOwner(q.Origin) {
 		mayEndEarly := q.Limit > 0 && !q.FromEnd && q.Filter == nil // the published rows can satisfy a limit
 		if err := v.cannotAsk(q.Origin); err != nil && q.Origin.Err == nil && !mayEndEarly {
@@ -135,7 +135,7 @@ func (v *View) prepare(ctx context.Context, q *Query) error {
 			return err
 		}
 		if end.BeforeOpen && q.Tail > 0 && q.OnOpen != nil {
-			q.OnOpen(Open{})
+			q.OnOpen(OpenTransaction{})
 		}
 		if end.Rows == 0 {
 			return errStop
@@ -263,8 +263,8 @@ func (r *Read) readWithoutOwner(ctx context.Context, failure error) error {
 	if failure != nil || isCursor {
 		r.origin = r.view.locate(ctx, &r.q) // before the rows, so that an upload in between hides none
 	}
-	needsNoProof := r.q.Published || r.q.Local
-	if needsNoProof || r.origin.Term == 0 && r.view.NeedsNoOwner(r.origin) {
+	needsNoCheck := r.q.Published || r.q.Local
+	if needsNoCheck || r.origin.Term == 0 && r.view.NeedsNoOwner(r.origin) {
 		if err := r.readBucket(ctx); err != nil {
 			return err
 		}

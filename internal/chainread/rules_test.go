@@ -233,6 +233,12 @@ func deploy(x *sitetest.Site, ack localtier.Ack) *deployment {
 	if ack == localtier.AckMirrored {
 		x.EnableMirror()
 	}
+	d.startWriter()
+	return d
+}
+
+func (d *deployment) startWriter() {
+	x := d.Site
 	topics := sitetest.Must(topic.RecordPrefix(x.T.Context(), x.Node(nil).Catalog, ""))(x.T)
 	d.writer = x.Start(func(n *node.Node, log *localtier.Writer, top catalog.Topology) []sitetest.Task {
 		log.Topics().Prefix().Set(topics)
@@ -240,7 +246,6 @@ func deploy(x *sitetest.Site, ack localtier.Ack) *deployment {
 		d.owner.Serve(log, top)
 		return nil
 	})
-	return d
 }
 
 // command returns a process without a writer. remote may be nil.
