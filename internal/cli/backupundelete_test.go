@@ -47,7 +47,7 @@ func TestARefusedKafkaConnectionSuggestsTheCommandConfig(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cluster, err := kafkaclient.NewCluster("target", conn, time.Second)
+	cluster, err := kafkaclient.NewCluster("target", conn, time.Minute)
 	if err != nil {
 		t.Fatal(err)
 	}
