@@ -61,8 +61,9 @@ test: ## the quick tests, which need only Go
 	@$(GOTEST) -short $(PKGS)
 	@echo 'The quick tests passed. For the long ones, real servers, the race detector and lint, run: make checks'
 
+# Lint comes last, because it keeps every core busy once the other stages have ended.
 checks: ## everything that CI runs after make test
-	@tools/stages tools test-cluster test-rest -- race-compile lint test-sim-long test-sim
+	@tools/stages tools test-cluster test-rest -- race-compile test-sim-long test-sim lint
 
 # The stages after + mostly wait, or use one core.
 test-rest:

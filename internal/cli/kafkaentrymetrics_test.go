@@ -9,7 +9,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/strandline/strandline/internal/harness/testport"
+	processes "github.com/strandline/strandline/internal/harness/child"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/segment"
 )
@@ -37,7 +37,7 @@ func TestRelayedTransactionsAreCountedAndKeepTheirConnections(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	ports, err := testport.ReserveRange(5)
+	ports, err := processes.ReserveRange(5)
 	stopOnError(t, err)
 	tier := with(shared(t), "--kafka", "127.0.0.1:0", "--kafka-entry-shards", "4", "--kafka-relay-window", "10ms", "--kafka-partitions", "32")
 	owner := startWriter(t, tier, t.TempDir(), "--shards", "1-3", "--zone", "b", "--kafka-entry", "127.0.0.1:0")

@@ -13,7 +13,6 @@ import (
 
 	"github.com/strandline/strandline/client"
 	processes "github.com/strandline/strandline/internal/harness/child"
-	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -33,7 +32,7 @@ func BenchmarkPeakMemory(b *testing.B) {
 }
 
 func measurePeakMemory(b *testing.B, binary, limit string) error {
-	address, err := testport.ReserveAddress()
+	address, err := processes.ReserveAddress()
 	if err != nil {
 		return err
 	}

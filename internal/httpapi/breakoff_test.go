@@ -19,8 +19,8 @@ import (
 
 	sdk "github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/harness/child"
 	"github.com/strandline/strandline/internal/harness/effort"
-	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -45,7 +45,7 @@ func behindNginx(t *testing.T, upstream string) string {
 			t.Skip("needs nginx")
 		}
 	}
-	free, err := testport.ReserveAddress() // an ephemeral port may be taken before nginx has started
+	free, err := child.ReserveAddress() // an ephemeral port may be taken before nginx has started
 	if err != nil {
 		t.Fatal(err)
 	}

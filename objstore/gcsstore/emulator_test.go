@@ -15,7 +15,6 @@ import (
 	"github.com/strandline/strandline/internal/harness/child"
 	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/realstore"
-	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/objstore/internal/gcstest"
 )
 
@@ -38,7 +37,7 @@ func startEmulator(t *testing.T) string {
 	effort.OtherStores(t)
 	binary, dir := realstore.Tool(t, "fakegcs"), t.TempDir()
 	must(t, os.Mkdir(filepath.Join(dir, gcstest.Bucket), 0o700))
-	address, err := testport.ReserveAddress()
+	address, err := child.ReserveAddress()
 	must(t, err)
 	host := address.IP.String()
 	cmd := exec.Command(binary, "-backend=memory", "-scheme=http", "-log-level=error", "-data="+dir,

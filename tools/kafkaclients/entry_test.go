@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/child"
 	"github.com/strandline/strandline/internal/harness/testport"
 )
 
@@ -59,7 +60,7 @@ func TestThroughEntry(t *testing.T) {
 // freeRange returns the first of as many addresses as an entry needs.
 func freeRange(t *testing.T) string {
 	t.Helper()
-	first, err := testport.ReserveRange(1 + entryShards)
+	first, err := child.ReserveRange(1 + entryShards)
 	must(t, err)
 	return first.String()
 }

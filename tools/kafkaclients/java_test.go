@@ -15,7 +15,6 @@ import (
 
 	"github.com/strandline/strandline/internal/harness/apachekafka"
 	"github.com/strandline/strandline/internal/harness/child"
-	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // javaClient sends an operation and a job to drivers/Driver.java, a line each. The reply has the
@@ -26,7 +25,7 @@ type javaClient struct{}
 var javaDriver *child.Process
 
 var javaDriverAddress = sync.OnceValues(func() (*net.TCPAddr, error) {
-	address, err := testport.ReserveAddress()
+	address, err := child.ReserveAddress()
 	if err != nil {
 		return nil, err
 	}

@@ -19,7 +19,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/internal/harness/child"
-	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // Broker is a broker that is also a controller.
@@ -51,7 +50,7 @@ type Quorum struct {
 type controllerAddress struct{ listening, advertised string }
 
 func (q Quorum) reserve() (controllerAddress, error) {
-	address, err := testport.ReserveAddress()
+	address, err := child.ReserveAddress()
 	if err != nil {
 		return controllerAddress{}, err
 	}
@@ -100,7 +99,7 @@ func (j Java) StartCluster(ctx context.Context, dir string, q Quorum, options []
 }
 
 func (j Java) start(ctx context.Context, dir string, controller controllerAddress, options []string, settings map[string]string) (*Broker, error) {
-	address, err := testport.ReserveAddress()
+	address, err := child.ReserveAddress()
 	if err != nil {
 		return nil, err
 	}

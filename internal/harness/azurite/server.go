@@ -20,7 +20,6 @@ import (
 
 	"github.com/strandline/strandline/internal/harness/child"
 	"github.com/strandline/strandline/internal/harness/effort"
-	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // The dummy account of every server, and the variable from which the driver reads its key.
@@ -51,7 +50,7 @@ func Start(ctx context.Context, dir string) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	address, err := testport.ReserveAddress()
+	address, err := child.ReserveAddress()
 	if err != nil {
 		return nil, err
 	}

@@ -21,7 +21,6 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/harness/child"
-	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
@@ -73,7 +72,7 @@ func (r *run) newMembers(role string, n int) (out []*member) {
 }
 
 func (r *run) reserveAddress() string {
-	address, err := testport.ReserveAddress()
+	address, err := child.ReserveAddress()
 	r.must(err)
 	return address.String()
 }

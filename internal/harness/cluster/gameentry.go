@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/harness/child"
-	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 const (
@@ -35,7 +34,7 @@ type entryService struct {
 }
 
 func (r *run) reserveEntry() *net.TCPAddr {
-	address, err := testport.ReserveRange(1 + entryShards)
+	address, err := child.ReserveRange(1 + entryShards)
 	r.must(err)
 	return address
 }

@@ -20,7 +20,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/strandline/strandline/internal/harness/testport"
+	"github.com/strandline/strandline/internal/harness/child"
 )
 
 const (
@@ -173,7 +173,7 @@ func (s *Server) firstRun(ctx context.Context) error {
 }
 
 func freePort() (int, error) {
-	address, err := testport.ReserveAddress()
+	address, err := child.ReserveAddress()
 	if err != nil {
 		return 0, err
 	}

@@ -17,7 +17,6 @@ import (
 
 	"github.com/strandline/strandline/internal/harness/child"
 	"github.com/strandline/strandline/internal/harness/effort"
-	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // SeaweedFS is the test binary's SeaweedFS server. The test must not stop it.
@@ -55,7 +54,7 @@ func SeaweedFSPorts(endpoint string) ([]string, error) {
 		return nil, err
 	}
 	others := []string{"s3.port.grpc", "master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc"}
-	first, err := testport.ReserveRange(len(others))
+	first, err := child.ReserveRange(len(others))
 	if err != nil {
 		return nil, err
 	}

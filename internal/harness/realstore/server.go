@@ -20,7 +20,6 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/strandline/strandline/internal/harness/child"
-	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // Kind is a server program.
@@ -108,7 +107,7 @@ func start(ctx context.Context, kind Kind, dir string, secure bool) (*Server, er
 }
 
 func (s *Server) choosePort() error {
-	address, err := testport.ReserveAddress()
+	address, err := child.ReserveAddress()
 	if err != nil {
 		return err
 	}

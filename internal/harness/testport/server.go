@@ -6,12 +6,14 @@ import (
 	"net/http/httptest"
 	"testing"
 	"time"
+
+	"github.com/strandline/strandline/internal/harness/child"
 )
 
 // Address returns a reserved address, at which nobody listens.
 func Address(t testing.TB) string {
 	t.Helper()
-	address, err := ReserveAddress()
+	address, err := child.ReserveAddress()
 	if err != nil {
 		t.Fatal(err)
 	}

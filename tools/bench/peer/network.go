@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/harness/child"
-	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // ServeFlag precedes the arguments of Serve. A program that opens network peers must handle it.
@@ -93,7 +92,7 @@ type serverLog struct {
 }
 
 func (p protocol) open(dir string, o Options) (Log, error) {
-	address, err := testport.ReserveAddress()
+	address, err := child.ReserveAddress()
 	if err = errors.Join(err, os.MkdirAll(dir, 0o755)); err != nil {
 		return nil, err
 	}

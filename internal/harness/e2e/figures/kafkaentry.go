@@ -15,8 +15,8 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog/postgres"
+	"github.com/strandline/strandline/internal/harness/child"
 	"github.com/strandline/strandline/internal/harness/cluster"
-	"github.com/strandline/strandline/internal/harness/testport"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/segment"
 )
@@ -39,7 +39,7 @@ type zone struct {
 }
 
 func (t *trial) startZone(ctx context.Context, flags ...string) (_ *server, err error) {
-	entry, err := testport.ReserveRange(1 + t.site.shards)
+	entry, err := child.ReserveRange(1 + t.site.shards)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (t *trial) startZone(ctx context.Context, flags ...string) (_ *server, err 
 		flags = append(flags, "--tls-cert", t.certificate, "--tls-key", t.certificate+".key", "--ca", t.certificate)
 	}
 	if t.workload.entry == countedEntry {
-		address, err := testport.ReserveAddress()
+		address, err := child.ReserveAddress()
 		if err != nil {
 			return nil, err
 		}

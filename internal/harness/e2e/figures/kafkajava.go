@@ -14,7 +14,7 @@ import (
 	"path/filepath"
 
 	"github.com/strandline/strandline/internal/harness/apachekafka"
-	"github.com/strandline/strandline/internal/harness/testport"
+	"github.com/strandline/strandline/internal/harness/child"
 )
 
 //go:embed KafkaBench.java
@@ -82,7 +82,7 @@ func (b *kafkaBench) withJVMs(ctx context.Context, work func() error) (err error
 	if err != nil {
 		return err
 	}
-	if b.client, err = testport.ReserveAddress(); err != nil {
+	if b.client, err = child.ReserveAddress(); err != nil {
 		return err
 	}
 	client, err := apachekafka.Serve(ctx, "the Java client", filepath.Join(dir, "client.log"), b.client.String(),

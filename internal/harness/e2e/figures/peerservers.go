@@ -21,7 +21,6 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/harness/child"
-	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // streamServer is Strandline or a peer.
@@ -99,7 +98,7 @@ func (d *deployment) startPeer(ctx context.Context, p peerProgram, env []string,
 	if err != nil {
 		return nil, fmt.Errorf("%w; run %q, or set %s to the program", err, p.install, p.variable)
 	}
-	address, err := testport.ReserveAddress()
+	address, err := child.ReserveAddress()
 	if err != nil {
 		return nil, err
 	}

@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/harness/testport"
+	"github.com/strandline/strandline/internal/harness/child"
 )
 
 //go:embed kafkaproducer.py
@@ -39,7 +39,7 @@ const (
 
 // kafkaWriter uses start to run a writer with a listener, and returns that listener's address.
 func kafkaWriter(ctx context.Context, start func(context.Context, ...string) (*server, error)) (*server, string, error) {
-	address, err := testport.ReserveAddress()
+	address, err := child.ReserveAddress()
 	if err != nil {
 		return nil, "", err
 	}
