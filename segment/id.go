@@ -53,7 +53,23 @@ func (p Pos) Compare(q Pos) int {
 }
 
 // Less says whether p stands before q.
-func (p Pos) Less(q Pos) bool { return p.Compare(q) < 0 }
+func (p Pos) Less(q Pos) bool { return p.Epoch < q.Epoch || p.Epoch == q.Epoch && p.Seq < q.Seq }
+
+// Later returns the greater of two positions.
+func Later(p, q Pos) Pos {
+	if p.Less(q) {
+		return q
+	}
+	return p
+}
+
+// Earlier returns the lesser of two positions.
+func Earlier(p, q Pos) Pos {
+	if q.Less(p) {
+		return q
+	}
+	return p
+}
 
 // Next is the position right after p in its epoch.
 func (p Pos) Next() Pos { return Pos{p.Epoch, p.Seq + 1} }

@@ -192,7 +192,7 @@ func (b *Broker) streamSpelling(ctx context.Context, stream string, seq BareSeq,
 	if seq.After && oldest.Seq > 0 {
 		oldest.Seq--
 	}
-	return later(meant, oldest).String(), nil
+	return segment.Later(meant, oldest).String(), nil
 }
 
 // endsBefore reports whether a chain is known to end before a start. Only the owner knows the end

@@ -125,7 +125,7 @@ func (b *Broker) isIdle(ctx context.Context, id streamops.CursorID) bool {
 		return false
 	}
 	caughtUp := stream.Last == segment.Pos{} || stream.Last.Less(next)
-	if next = later(next, log.pos(first)); !caughtUp || next.Epoch != log.chain.Epoch {
+	if next = segment.Later(next, log.pos(first)); !caughtUp || next.Epoch != log.chain.Epoch {
 		return false
 	}
 	for row, err := range log.disk().Rows(ctx, id.Stream, next.Seq, 0) {

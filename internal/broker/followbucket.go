@@ -178,6 +178,6 @@ func (f *follower) skipTrim(ctx context.Context, err error) error {
 	if !ok {
 		return err
 	}
-	f.pos = later(f.pos, next)
+	f.pos = segment.Later(f.pos, next)
 	return nil
 }

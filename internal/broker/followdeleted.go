@@ -188,7 +188,7 @@ func (f *follower) observeTip(ctx context.Context, t tip) error {
 	// If a new stream was uploaded between two polls, the delete looks like a trim of all the old rows.
 	old := f.lastTip
 	trimmedSince := !f.lastTipAt.IsZero() && old.liveFrom.Less(t.liveFrom)
-	replaced := trimmedSince && t.hasRows() && !t.liveFrom.Less(later(old.next, f.sent.Next()))
+	replaced := trimmedSince && t.hasRows() && !t.liveFrom.Less(segment.Later(old.next, f.sent.Next()))
 	if replaced {
 		deleted, err := f.deletedWithin(ctx, f.src.stream(), time.Since(f.lastTipAt)+f.tips.every)
 		if err != nil {

@@ -54,7 +54,7 @@ func (f *follower) catchUp(ctx context.Context, l *live, before segment.Pos) err
 		return errNextRound
 	}
 	if f.readFromOwner(ctx, l, before) {
-		f.pos = later(f.pos, before)
+		f.pos = segment.Later(f.pos, before)
 		return nil
 	}
 	// The bucket reports a trim or a loss in its own terms, once it has these rows.

@@ -30,11 +30,11 @@ func (f *follower) sendLocal(ctx context.Context, log Log) error {
 			if err := f.sendPublished(ctx, true); err != nil {
 				return err
 			}
-			f.pos = later(f.pos, log.pos(notLocal.First))
+			f.pos = segment.Later(f.pos, log.pos(notLocal.First))
 		case err != nil:
 			return err
 		default:
-			f.pos, f.claim = later(f.pos, log.pos(next)), new(log.token(next-1))
+			f.pos, f.claim = segment.Later(f.pos, log.pos(next)), new(log.token(next-1))
 			return nil
 		}
 	}
@@ -69,7 +69,7 @@ func (f *follower) enterLog(ctx context.Context, log Log) error {
 		return err
 	}
 	if f.pos.Epoch < log.chain.Epoch {
-		f.pos = later(log.pos(1), live)
+		f.pos = segment.Later(log.pos(1), live)
 	}
 	f.log = log
 	return nil

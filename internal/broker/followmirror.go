@@ -48,7 +48,7 @@ func (f *follower) sendWithoutOwner(ctx context.Context) error {
 
 // sendMirrored continues a follower that has all rows before tail.absorbed.
 func (f *follower) sendMirrored(ctx context.Context, tail *mirrorTail) error {
-	f.pos = later(f.pos, tail.pos(tail.absorbed))
+	f.pos = segment.Later(f.pos, tail.pos(tail.absorbed))
 	defer func() {
 		// Mirrored rows are lost only with the catalog or by an operator's decision. This shows it.
 		f.claim = &segment.Token{Epoch: tail.chain.Epoch, Term: tail.term, Seq: f.pos.Seq - 1}

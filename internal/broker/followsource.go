@@ -94,7 +94,7 @@ func (s *streamSource) skipTrim(ctx context.Context, pos segment.Pos) (next segm
 		return next, false, err
 	}
 	first := &p.Refs[0]
-	live := later(p.LiveFrom, p.LiveIn(first.Epoch))
+	live := segment.Later(p.LiveFrom, p.LiveIn(first.Epoch))
 	if first.Straddles(live) && s.streams != nil {
 		next, ok = s.streams.SkipTrim(ctx, s.name, pos)
 		return next, ok, nil

@@ -124,12 +124,12 @@ func (l *live) publish(next segment.Seq) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if next != 0 {
-		l.next = later(l.next, segment.Pos{Epoch: l.chain.Epoch, Seq: next})
+		l.next = segment.Later(l.next, segment.Pos{Epoch: l.chain.Epoch, Seq: next})
 	}
 	if p == nil {
 		return
 	}
-	l.next = later(l.next, p.pos(len(p.rows)-1).Next())
+	l.next = segment.Later(l.next, p.pos(len(p.rows)-1).Next())
 	p.next, l.filling = l.next, nil
 	l.pages, l.bytes = append(l.pages, p), l.bytes+p.size()
 	c.insert(p)

@@ -90,10 +90,3 @@ func lastReceived(r *Range) segment.Pos {
 	}
 	return segment.Pos{}
 }
-
-func later(a, b segment.Pos) segment.Pos {
-	if a.Less(b) {
-		return b
-	}
-	return a
-}

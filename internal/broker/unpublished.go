@@ -29,7 +29,7 @@ type Unpublished struct {
 
 func (u *Unpublished) merge(other Unpublished) {
 	for name, last := range other.Last {
-		u.Last[name] = later(u.Last[name], last)
+		u.Last[name] = segment.Later(u.Last[name], last)
 	}
 	u.Skipped = append(u.Skipped, other.Skipped...)
 	u.answered = append(u.answered, other.answered...)
@@ -88,7 +88,7 @@ func (u *Unpublished) addLog(ctx context.Context, log Log, q *StreamQuery) error
 	u.answered = append(u.answered, log.chain)
 	for name, last := range ends {
 		if q.selects(name) {
-			u.Last[name] = later(u.Last[name], log.pos(last))
+			u.Last[name] = segment.Later(u.Last[name], log.pos(last))
 		}
 	}
 	return nil
@@ -185,7 +185,7 @@ func (s *Session) addMirrored(ctx context.Context, q *StreamQuery, to *Unpublish
 				break
 			}
 			if q.selects(row.Stream) {
-				to.Last[row.Stream] = later(to.Last[row.Stream], segment.Pos{Epoch: c.Chain.Epoch, Seq: row.Seq})
+				to.Last[row.Stream] = segment.Later(to.Last[row.Stream], segment.Pos{Epoch: c.Chain.Epoch, Seq: row.Seq})
 			}
 		}
 	}

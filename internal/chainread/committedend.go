@@ -55,7 +55,7 @@ func (v *View) keepLast(ctx context.Context, stream string, r Range, n int, end 
 	if end.start, end.rows = all.first, min(all.rows, n); all.rows > n {
 		r.Limit = all.rows - n + 1
 		all, err = v.scanCommitted(ctx, stream, r)
-		end.start = later(end.start, all.last)
+		end.start = segment.Later(end.start, all.last)
 	}
 	return err
 }
@@ -107,7 +107,7 @@ func (v *View) FirstOpenRow(ctx context.Context, stream string, from, to segment
 		return at, true, nil
 	}
 	if bound.Epoch != 0 {
-		from = later(from, bound.Next())
+		from = segment.Later(from, bound.Next())
 	}
 	span, err := v.scanCommitted(ctx, stream, Range{From: from, To: to})
 	for range MaxTurns { // deleted and lost rows are in no reader's way

@@ -135,10 +135,3 @@ func (r *Range) NamesEpoch() bool {
 func (r *Range) bounds() coldload.Bounds {
 	return coldload.Bounds{To: r.To, Limit: r.Limit, Since: r.Since, Until: r.Until, Watcher: r.Watcher}
 }
-
-func later(a, b segment.Pos) segment.Pos {
-	if a.Less(b) {
-		return b
-	}
-	return a
-}

@@ -66,7 +66,7 @@ func (s *streamSource) readBefore(ctx context.Context, log Log, first segment.Se
 	if err := s.readPublished(ctx); err != nil {
 		return err
 	}
-	s.read.next = later(s.read.next, log.pos(first))
+	s.read.next = segment.Later(s.read.next, log.pos(first))
 	return nil
 }
 
@@ -132,7 +132,7 @@ func (s *streamSource) enterEpoch(ctx context.Context) error {
 	}
 	// In an earlier epoch, rows after p.LiveFrom may have expired, which must not fail a read from the start.
 	if hasPosition || p.LiveFrom.Epoch >= epoch {
-		r.next = later(r.next, p.LiveFrom)
+		r.next = segment.Later(r.next, p.LiveFrom)
 	}
 	return nil
 }

@@ -118,7 +118,7 @@ func (l *localSearch) search(ctx context.Context) error {
 	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
 		return err
 	}
-	floor := later(l.log.pos(max(first, 1)), later(p.LiveFrom, p.Stream.Last.Next()))
+	floor := segment.Later(l.log.pos(max(first, 1)), segment.Later(p.LiveFrom, p.Stream.Last.Next()))
 	if floor.Epoch != l.log.Chain.Epoch {
 		return localtier.ErrClosed
 	}

@@ -79,7 +79,7 @@ func (p *recentPlan) reuse(now *catalog.Plan, from, disk segment.Pos) (_ catalog
 
 // needsBucket requires a plan with a ref.
 func (p *recentPlan) needsBucket(disk segment.Pos) bool {
-	return later(p.from, p.Refs[0].FirstPos()).Less(disk)
+	return segment.Later(p.from, p.Refs[0].FirstPos()).Less(disk)
 }
 
 func (p *recentPlan) bytes() int64 {

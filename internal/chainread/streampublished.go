@@ -35,7 +35,7 @@ func (s *streamSource) readPublished(ctx context.Context) error {
 			return s.readRefs(ctx, s.bounds())
 		case ref == nil && onDisk && s.maySkipToDisk():
 			// The plan is newer than disk, and rows leave the disk only after they are absorbed.
-			s.read.next = later(s.read.next, disk)
+			s.read.next = segment.Later(s.read.next, disk)
 			return nil
 		case ref == nil:
 			return s.readMirrored(ctx)
@@ -43,7 +43,7 @@ func (s *streamSource) readPublished(ctx context.Context) error {
 			if s.cleanedFrom(ctx, ref) {
 				return s.readRefs(ctx, s.bounds())
 			}
-			s.read.next, s.found, s.publishedRows = later(start, disk), true, leftToDisk
+			s.read.next, s.found, s.publishedRows = segment.Later(start, disk), true, leftToDisk
 			if repeated {
 				return s.readRepeated(ctx, p.Refs)
 			}
@@ -149,9 +149,9 @@ func (s *streamSource) nextRef(ctx context.Context, p *catalog.Plan, err error) 
 		return nil, start, ok
 	}
 	ref = &p.Refs[0]
-	start, live := later(s.read.next, ref.FirstPos()), later(p.LiveFrom, p.LiveIn(ref.Epoch))
+	start, live := segment.Later(s.read.next, ref.FirstPos()), segment.Later(p.LiveFrom, p.LiveIn(ref.Epoch))
 	if fromStart {
-		return ref, later(start, live), ref.Kind != catalog.RefLost
+		return ref, segment.Later(start, live), ref.Kind != catalog.RefLost
 	}
 	return ref, start, ref.Kind != catalog.RefLost && !start.Less(live) && ref.PrevLast.Less(s.read.next)
 }

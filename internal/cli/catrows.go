@@ -136,7 +136,7 @@ func beginSince(ctx context.Context, cat catalog.Catalog, stream string, at time
 		}
 		for i := range p.Refs {
 			if p.Refs[i].MaxTime >= minTime {
-				return later(p.Refs[i].FirstPos(), p.LiveIn(p.Refs[i].Epoch)), nil
+				return segment.Later(p.Refs[i].FirstPos(), p.LiveIn(p.Refs[i].Epoch)), nil
 			}
 		}
 		// The last ref's own row: it stands, while what is behind it may not yet.
@@ -146,13 +146,6 @@ func beginSince(ctx context.Context, cat catalog.Catalog, stream string, at time
 		}
 		from = from.Next()
 	}
-}
-
-func later(a, b segment.Pos) segment.Pos {
-	if a.Less(b) {
-		return b
-	}
-	return a
 }
 
 // rowSource is what a client is asked for.

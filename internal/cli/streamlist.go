@@ -146,7 +146,7 @@ func (l *streamList) printRows() error {
 		}
 	}
 	for _, s := range l.page {
-		state, last := "live", later(segment.Pos(s.Last), segment.Pos(s.Unpublished))
+		state, last := "live", segment.Later(segment.Pos(s.Last), segment.Pos(s.Unpublished))
 		if s.Deleted {
 			state = "deleted"
 		} else if last.Less(segment.Pos(s.LiveFrom)) {

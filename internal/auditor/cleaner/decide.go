@@ -109,7 +109,7 @@ func search(ctx context.Context, scan cleaned.Scanner, partitions []*Partition) 
 	scans, wanted := make([]*cleaned.Scan, len(partitions)), make([]bool, len(partitions))
 	for i, p := range partitions {
 		if scans[i], wanted[i] = new(cleaned.Scan), p.Reason != BySearch; !wanted[i] {
-			scans[i] = &cleaned.Scan{Plan: p.Plan, After: later(p.Through, p.Searched.Last), Visit: func(_ int, row *segment.Row) bool {
+			scans[i] = &cleaned.Scan{Plan: p.Plan, After: segment.Later(p.Through, p.Searched.Last), Visit: func(_ int, row *segment.Row) bool {
 				wanted[i] = wanted[i] || isTombstone(row)
 				return true
 			}}

@@ -105,12 +105,12 @@ func (p *Partition) date(now cleaned.Sighting) cleaned.Sighting {
 }
 
 // PlanThrough is the last position that Plan has to cover.
-func (p *Partition) PlanThrough() segment.Pos { return later(p.Through, p.Eligible.Last) }
+func (p *Partition) PlanThrough() segment.Pos { return segment.Later(p.Through, p.Eligible.Last) }
 
 // Schedule reports whether there is something to clean now. slot is the ref that ended Plan, or nil.
 func (p *Partition) Schedule(now time.Time, slot *catalog.Ref) bool {
 	if p.target = p.PlanThrough(); slot != nil && slot.PrevLast.Less(p.target) {
-		p.target = later(p.Through, slot.PrevLast)
+		p.target = segment.Later(p.Through, slot.PrevLast)
 	}
 	var clean, dirty int64
 	for i := range p.Plan.Refs {
@@ -182,11 +182,4 @@ func (p *Partition) Complete(now, localNow time.Time, keep time.Duration) (more 
 		p.AddTombstones(max(keep, p.Topic.DeleteRetention), localNow)
 	}
 	return more
-}
-
-func later(a, b segment.Pos) segment.Pos {
-	if a.Less(b) {
-		return b
-	}
-	return a
 }

@@ -109,7 +109,7 @@ func (p *candidate) refsThrough(end segment.Pos) iter.Seq2[*catalog.Ref, segment
 	return func(yield func(*catalog.Ref, segment.Seq) bool) {
 		for i := range p.Plan.Refs {
 			r := &p.Plan.Refs[i]
-			if end.Less(r.FirstPos()) || !yield(r, slices.MinFunc([]segment.Pos{r.LastPos(), end}, segment.Pos.Compare).Seq) {
+			if end.Less(r.FirstPos()) || !yield(r, segment.Earlier(r.LastPos(), end).Seq) {
 				return
 			}
 		}
@@ -118,7 +118,7 @@ func (p *candidate) refsThrough(end segment.Pos) iter.Seq2[*catalog.Ref, segment
 
 // missesRows reports whether cleaning could not read every live row up to a position.
 func (p *candidate) missesRows(end segment.Pos) bool {
-	last, first := slices.MaxFunc([]segment.Pos{p.Plan.LiveFrom, p.After.Next()}, segment.Pos.Compare), true
+	last, first := segment.Later(p.Plan.LiveFrom, p.After.Next()), true
 	for r := range p.refsThrough(end) {
 		if r.Kind == catalog.RefLost || !p.Plan.Linked(r, last, first) {
 			return true

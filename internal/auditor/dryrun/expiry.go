@@ -116,8 +116,8 @@ func (e *expiry) measure(ctx context.Context, r rowRange) (sum Amount, _ error) 
 		}
 		for i := range plan.Refs {
 			ref := &plan.Refs[i]
-			from := slices.MaxFunc([]segment.Pos{r.from, ref.FirstPos(), plan.LiveIn(ref.Epoch)}, segment.Pos.Compare)
-			to := slices.MinFunc([]segment.Pos{r.to, ref.LastPos()}, segment.Pos.Compare)
+			from := segment.Later(r.from, segment.Later(ref.FirstPos(), plan.LiveIn(ref.Epoch)))
+			to := segment.Earlier(r.to, ref.LastPos())
 			sum = sum.plus(e.measureRef(ctx, ref, from, to))
 			r.from = ref.LastPos().Next()
 		}

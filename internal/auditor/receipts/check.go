@@ -207,7 +207,7 @@ func (b *receiptBatch) checkDeleted(ctx context.Context) error {
 				continue
 			}
 			first := &plans[i].Refs[0]
-			for _, c := range b.covering(page[i].Stream, later(first.FirstPos(), plans[i].LiveIn(first.Epoch))) {
+			for _, c := range b.covering(page[i].Stream, segment.Later(first.FirstPos(), plans[i].LiveIn(first.Epoch))) {
 				c.wait(reasonNotDeleted, "rows that it covers are not deleted; run the same command again")
 			}
 		}
@@ -412,7 +412,7 @@ func (b *receiptBatch) mayBeKept(c *receiptCheck, slot lostrows.Contents, key, s
 	chain := parsed.Chain
 	before := catalog.EffectiveLiveFrom(target.Before, chain, c.work.Expired[chain])
 	if target.Replaced {
-		before = later(before, segment.Pos{Epoch: chain.Epoch, Seq: c.work.Through[chain] + 1})
+		before = segment.Later(before, segment.Pos{Epoch: chain.Epoch, Seq: c.work.Through[chain] + 1})
 	}
 	if slot.Holder(stream, before) != "" {
 		return true
@@ -528,11 +528,4 @@ func sortedChains[V any](m map[segment.Chain]V) []segment.Chain {
 	return slices.SortedFunc(maps.Keys(m), func(a, b segment.Chain) int {
 		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Shard, b.Shard))
 	})
-}
-
-func later(a, b segment.Pos) segment.Pos {
-	if a.Less(b) {
-		return b
-	}
-	return a
 }

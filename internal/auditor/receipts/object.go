@@ -223,7 +223,7 @@ func (o *suspect) serves(ctx context.Context, chunk *segment.Chunk) (bool, error
 		}
 	}
 	return slices.ContainsFunc(o.refs[chunk.Stream], func(r catalog.LiveRef) bool {
-		firstLive := later(segment.Pos{Epoch: chunk.Epoch, Seq: chunk.First}, r.LiveFrom)
+		firstLive := segment.Later(segment.Pos{Epoch: chunk.Epoch, Seq: chunk.First}, r.LiveFrom)
 		return !firstLive.Less(r.FirstPos()) && chunk.Last <= r.Last
 	}), nil
 }

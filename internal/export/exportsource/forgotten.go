@@ -2,7 +2,6 @@ package exportsource
 
 import (
 	"context"
-	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/streams/forgotten"
@@ -19,7 +18,7 @@ func (r *run) findForgotten(ctx context.Context) (err error) {
 	r.gone = map[string]segment.Pos{}
 	note := func(name string, end segment.Pos) {
 		// A rebuild omits expired streams without raising the horizon.
-		r.gone[name] = slices.MaxFunc([]segment.Pos{r.lastKnown(name).Next(), earlier(end, r.horizon.UnpurgedEnd(name))}, segment.Pos.Compare)
+		r.gone[name] = segment.Later(r.lastKnown(name).Next(), segment.Earlier(end, r.horizon.UnpurgedEnd(name)))
 	}
 	var suspects []entry
 	for known := range r.cursor.Streams.all {
@@ -35,13 +34,9 @@ func (r *run) findForgotten(ctx context.Context) (err error) {
 	return r.eachFirstRef(ctx, suspects, fromStart, func(known *entry, first *catalog.Ref) {
 		recreated := first != nil && first.PrevLast.Less(known.Last) && known.Last.Less(first.FirstPos()) // its links skip that row
 		if recreated {
-			note(known.Name, earlier(r.horizon.End(known.Name), first.FirstPos()))
+			note(known.Name, segment.Earlier(r.horizon.End(known.Name), first.FirstPos()))
 		}
 	})
-}
-
-func earlier(a, b segment.Pos) segment.Pos {
-	return slices.MinFunc([]segment.Pos{a, b}, segment.Pos.Compare)
 }
 
 // forgottenRows finds the chain's losses among forgotten streams. Many names share a horizon, so only

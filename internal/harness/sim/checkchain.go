@@ -189,7 +189,7 @@ func (k *checker) trimmed(v memory.View, c *call) {
 		may := k.trims[s.Name]
 		resumesDelete := c.what == "cat TrimStreams" && c.p.removing == s.Name
 		if c.what == "cat DeleteStream" || resumesDelete {
-			may = later(may, s.Last.Next())
+			may = segment.Later(may, s.Last.Next())
 		}
 		if k.sim.cfg.idles && c.p.audits && k.sim.retained { // with rules, a shard's retention trims
 			may = s.LiveFrom
@@ -197,17 +197,10 @@ func (k *checker) trimmed(v memory.View, c *call) {
 		if s.Name == idleStream {
 			k.expiredWhole(s, c)
 		} else if k.sim.cfg.topics {
-			k.trimAsked(s, later(was, may), c)
+			k.trimAsked(s, segment.Later(was, may), c)
 		} else if may.Less(s.LiveFrom) {
 			k.violated("I1", "stream %q: live_from is %s, the operator asked for %s at most", s.Name, s.LiveFrom, may)
 		}
 		k.live[s.Name] = s.LiveFrom
 	}
-}
-
-func later(a, b segment.Pos) segment.Pos {
-	if a.Less(b) {
-		return b
-	}
-	return a
 }

@@ -95,7 +95,7 @@ func (k *checker) restOfGap(v memory.View, r *catalog.Ref) (rows int, ok bool) {
 	if trimmed := r.PrevLast.Less(from); !trimmed && !k.excused(exemptRebuiltGaps, k.dividedByRebuild(r)) {
 		return 0, false
 	}
-	for i := t.find(later(from, r.PrevLast.Next())); i < t.find(r.FirstPos()); i++ {
+	for i := t.find(segment.Later(from, r.PrevLast.Next())); i < t.find(r.FirstPos()); i++ {
 		o := k.objects[r.Key] // a rebuild can choose one that no ref has named before
 		inGap := k.sim.rebuilt && o != nil && o.cleaned[streamPos{r.Stream, t.at[i]}]
 		rows++
@@ -223,7 +223,7 @@ func (k *checker) expiredWrongly(e *entry) {
 func (k *checker) expiredBelow(old, row *catalog.ChainRow) {
 	for _, part := range partitions {
 		for _, e := range k.historyOf(streamOf(part)) {
-			deleted := e.pos.Less(later(k.live[e.stream], k.forgottenEnd(e.stream)))
+			deleted := e.pos.Less(segment.Later(k.live[e.stream], k.forgottenEnd(e.stream)))
 			if e.shard == row.Chain && old.WatermarkSeq < e.pos.Seq && e.pos.Seq <= row.WatermarkSeq && !deleted && !e.mayExpire {
 				k.expiredWrongly(e)
 			}

@@ -51,7 +51,7 @@ func (k *checker) follows(last, r *catalog.Ref) {
 // ref holds one to its object and to the history, and counts the live rows it serves.
 func (k *checker) ref(v memory.View, r *catalog.Ref) int {
 	t := k.model.stream(r.Stream)
-	live, _ := t.span(later(r.FirstPos(), v.LiveFrom(r)), r.LastPos())
+	live, _ := t.span(segment.Later(r.FirstPos(), v.LiveFrom(r)), r.LastPos())
 	rest, trimmedGap := k.restOfGap(v, r)
 	if live += uint64(rest); r.Kind == catalog.RefLost {
 		k.givenUp(r)

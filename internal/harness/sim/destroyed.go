@@ -49,7 +49,7 @@ func (k *checker) producersDestroyed(r *record) bool {
 func refFrom(v memory.View, stream string, at segment.Pos) *catalog.Ref {
 	if s := v.Stream(stream); s != nil {
 		for r := range v.StreamRefs(s.ID) {
-			if !r.LastPos().Less(later(at, v.LiveFrom(r))) {
+			if !r.LastPos().Less(segment.Later(at, v.LiveFrom(r))) {
 				return r
 			}
 		}

@@ -42,7 +42,7 @@ func (k *checker) erased() {
 		for i := range footer.Chunks {
 			c := &footer.Chunks[i]
 			s, err := k.sim.cat.Stream(context.Background(), c.Stream)
-			if s.LiveFrom = later(s.LiveFrom, k.forgottenEnd(c.Stream)); err != nil && s.LiveFrom == (segment.Pos{}) {
+			if s.LiveFrom = segment.Later(s.LiveFrom, k.forgottenEnd(c.Stream)); err != nil && s.LiveFrom == (segment.Pos{}) {
 				continue // control frames, or a stream that only a void slot has
 			}
 			chain := segment.Chain{Epoch: c.Epoch, Shard: c.Shard}

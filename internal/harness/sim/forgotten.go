@@ -77,7 +77,7 @@ func (k *checker) forgot(v memory.View, c *call) {
 				if at.Less(k.ends[name]) {
 					k.violated(ruleForget, "stream %q was forgotten up to %s, past its unpublished row at %s", name, k.ends[name], at)
 				}
-			} else if !at.Less(later(k.live[name], k.forgottenEnd(name))) && at.Seq > row.WatermarkSeq {
+			} else if !at.Less(segment.Later(k.live[name], k.forgottenEnd(name))) && at.Seq > row.WatermarkSeq {
 				k.violated(ruleForget, "stream %q was forgotten with a live row at %s", name, at)
 			}
 		}
@@ -124,7 +124,7 @@ func (k *checker) arrivesAfterPurge(key string) bool {
 		return false
 	}
 	first := segment.Pos{Epoch: parsed.Chain.Epoch, Seq: parsed.First}
-	return first.Less(later(k.live[parsed.Stream], k.forgottenEnd(parsed.Stream)))
+	return first.Less(segment.Later(k.live[parsed.Stream], k.forgottenEnd(parsed.Stream)))
 }
 
 // isLeftover reports whether a stored object is such an upload.
@@ -152,19 +152,19 @@ func (k *checker) liveFrom(v memory.View, name string) segment.Pos {
 	var from segment.Pos
 	for _, end := range k.lives[name] {
 		if s == nil || !s.Last.Less(end) || !k.excusedAsStale() {
-			from = later(from, end)
+			from = segment.Later(from, end)
 		}
 	}
 	if s == nil {
 		return from
 	}
-	return later(from, s.LiveFrom)
+	return segment.Later(from, s.LiveFrom)
 }
 
 // forgottenEnd is the position after the last row of a stream that was forgotten, or zero.
 func (k *checker) forgottenEnd(name string) (end segment.Pos) {
 	for _, at := range k.lives[name] {
-		end = later(end, at)
+		end = segment.Later(end, at)
 	}
 	return end
 }

@@ -86,7 +86,7 @@ func (k *checker) trimTo(stream string, draw float64) (segment.Pos, bool) {
 		return segment.Pos{}, false
 	}
 	at := t.at[int(draw*float64(len(t.at)))]
-	k.trims[stream] = later(k.trims[stream], at)
+	k.trims[stream] = segment.Later(k.trims[stream], at)
 	return at, true
 }
 

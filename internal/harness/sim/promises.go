@@ -42,7 +42,7 @@ func (k *checker) issued(p *process, r *record) {
 func (k *checker) trimAcknowledged(s catalog.Stream) {
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
-	k.promised.trims[s.Name] = later(k.promised.trims[s.Name], s.LiveFrom)
+	k.promised.trims[s.Name] = segment.Later(k.promised.trims[s.Name], s.LiveFrom)
 	k.sim.cat.View(k.promisesKept)
 }
 

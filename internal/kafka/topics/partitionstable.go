@@ -64,7 +64,7 @@ func (s *Service) stabilityOf(ctx context.Context, p *partition, v *partitionVie
 		}
 		last := v.since
 		if key.reopened > 0 {
-			last = laterPos(last, v.end.Last)
+			last = segment.Later(last, v.end.Last)
 		}
 		if p.mu.Lock(); e.listed != key {
 			e.listed, e.last, e.sought = key, last, s.transactions.before(p, last)
@@ -140,7 +140,7 @@ func (s *Service) boundUnlisted(ctx context.Context, p *partition, sought map[ui
 	}
 	for i := range unlisted {
 		n := uint64(unlisted[i].Number)
-		sought[n] = laterPos(sought[n], bound)
+		sought[n] = segment.Later(sought[n], bound)
 	}
 	return nil
 }

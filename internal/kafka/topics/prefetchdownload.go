@@ -127,7 +127,7 @@ func (d *sharedDownload) read(ctx context.Context, chosen []sharedRef) {
 }
 
 func (s *sharedStream) addChunk(r sharedRef, frames []byte, decode records.Decoder) {
-	c := prefetchedChunk{from: laterPos(s.next, r.FirstPos()), frames: frames, bytes: r.bytes(), object: r.Key, decode: decode, raw: r.Raw}
+	c := prefetchedChunk{from: segment.Later(s.next, r.FirstPos()), frames: frames, bytes: r.bytes(), object: r.Key, decode: decode, raw: r.Raw}
 	if s.rowsInRef > 0 {
 		if decode != nil {
 			frames, _ = decode(nil) // the fetch gets the same error

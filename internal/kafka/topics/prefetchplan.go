@@ -103,7 +103,7 @@ func (d *sharedDownload) extend(s *sharedStream, plan *catalog.Plan) {
 		return
 	}
 	if s.isNew {
-		s.next = laterPos(s.next, plan.LiveIn(refs[0].Epoch))
+		s.next = segment.Later(s.next, plan.LiveIn(refs[0].Epoch))
 		s.leased = s.key.open.leasedThrough(refs[0].FirstPos(), refs[len(refs)-1].LastPos())
 	}
 	if n := len(s.planned) + len(refs); n > cap(s.planned) || n < cap(s.planned)/2 {
@@ -137,11 +137,4 @@ func (d *sharedDownload) isTooLarge(r *catalog.Ref) bool {
 		return true
 	}
 	return frameBytes(r) > max(maxSharedChunk, d.allowance/2)
-}
-
-func laterPos(a, b segment.Pos) segment.Pos {
-	if a.Less(b) {
-		return b
-	}
-	return a
 }

@@ -107,7 +107,7 @@ func (s *refSearch) skipUnpublished(ctx context.Context, published segment.Pos) 
 	var next int64
 	disk, err := diskStart(ctx, s.key.open.log)
 	if err == nil {
-		next, err = s.key.open.offsetOnDisk(ctx, laterPos(disk, published.Next()).Seq, s.last.Seq)
+		next, err = s.key.open.offsetOnDisk(ctx, segment.Later(disk, published.Next()).Seq, s.last.Seq)
 	}
 	if err != nil {
 		s.stop()

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/segment"
 )
 
 const (
@@ -79,7 +80,7 @@ func (d *sharedDownload) replaceRef(s *sharedStream, i int, chunks []catalog.Ref
 	} else if s.rowsInRef > 0 {
 		for j := len(chunks) - 1; j >= 0; j-- {
 			if s.rowsInRef <= int64(chunks[j].Rows) {
-				from = laterPos(from, chunks[j].FirstPos())
+				from = segment.Later(from, chunks[j].FirstPos())
 				break
 			}
 			s.rowsInRef -= int64(chunks[j].Rows)

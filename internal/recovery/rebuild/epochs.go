@@ -129,7 +129,7 @@ func (r *run) addChains(t *catalog.Topology) error {
 // placeTips gives each stream's last known row a track, even if all its rows are gone.
 func (r *run) placeTips() {
 	for _, s := range r.streams {
-		if t := catalog.EpochIn(r.epochs, later(s.last, s.liveFrom).Epoch); t != nil {
+		if t := catalog.EpochIn(r.epochs, segment.Later(s.last, s.liveFrom).Epoch); t != nil {
 			c := r.track(s.name, segment.Chain{Epoch: t.Epoch, Shard: segment.ShardOf(s.name, t.Shards)}).chain
 			if s.last.Epoch == t.Epoch {
 				c.highestSeq = max(c.highestSeq, s.last.Seq)

@@ -130,7 +130,7 @@ func (s *stream) deleteForgotten(end segment.Pos, unlisted map[*chain]intervals)
 			in := interval{max(first, t.live()), last + 1}
 			switch {
 			case last < t.live():
-				lastDead = later(lastDead, t.pos(last))
+				lastDead = segment.Later(lastDead, t.pos(last))
 			case !listed && unlisted[t.chain].gaps(in).size() == in.size():
 				found = append(found, t.pos(last))
 			case t.pos(in.first).Less(keep):
@@ -153,10 +153,10 @@ func (s *stream) deleteForgotten(end segment.Pos, unlisted map[*chain]intervals)
 		default:
 			s.trim(segment.StreamTrim{LiveFrom: last.Next(), Deleted: true})
 		}
-		lastForgotten = later(lastForgotten, last)
+		lastForgotten = segment.Later(lastForgotten, last)
 	}
 	if s.last.Less(s.liveFrom) {
-		lastDead = later(lastDead, s.last)
+		lastDead = segment.Later(lastDead, s.last)
 	}
 	// Dead rows after the forgotten ones can belong to a later stream of this name.
 	endsWithForgotten := lastForgotten != (segment.Pos{}) && !lastForgotten.Less(lastDead)

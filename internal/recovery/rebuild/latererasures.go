@@ -162,7 +162,7 @@ func (r *run) findUnsearched(l *LaterErasures) error {
 		var end segment.Pos
 		for _, search := range searches.Of(name) {
 			if search.At.After(l.Since) {
-				end = later(end, s.endOfRowsBefore(func(c segment.Chain) segment.Seq { return search.DeletedBefore(name, c) }))
+				end = segment.Later(end, s.endOfRowsBefore(func(c segment.Chain) segment.Seq { return search.DeletedBefore(name, c) }))
 			}
 		}
 		if searches.UnknownUntil(name).After(l.Since) {
@@ -170,7 +170,7 @@ func (r *run) findUnsearched(l *LaterErasures) error {
 			if !isKnown {
 				deleted = horizon.End(name)
 			}
-			end = later(end, s.endOfRowsBefore(func(c segment.Chain) segment.Seq { return seqBefore(deleted, c.Epoch) }))
+			end = segment.Later(end, s.endOfRowsBefore(func(c segment.Chain) segment.Seq { return seqBefore(deleted, c.Epoch) }))
 		}
 		if end == (segment.Pos{}) {
 			continue
@@ -205,7 +205,7 @@ func (s *stream) endOfRowsBefore(limit func(segment.Chain) segment.Seq) (end seg
 		before, live := limit(t.chain.Chain), t.live()
 		for _, p := range t.pieces {
 			if next := min(p.Last+1, before); max(p.First, live) < next {
-				end = later(end, t.pos(next))
+				end = segment.Later(end, t.pos(next))
 			}
 		}
 	}

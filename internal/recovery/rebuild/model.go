@@ -221,10 +221,3 @@ func (c *contents) track(name string, id segment.Chain) *track {
 func (c *contents) sortStreams() {
 	c.sorted = slices.SortedFunc(maps.Values(c.streams), func(a, b *stream) int { return cmp.Compare(a.name, b.name) })
 }
-
-func later(a, b segment.Pos) segment.Pos {
-	if a.Less(b) {
-		return b
-	}
-	return a
-}

@@ -311,7 +311,7 @@ func (r *run) applyState(rec *journal.Record) {
 	for _, saved := range rec.Streams {
 		s := r.stream(saved.Name)
 		s.trim(saved.StreamTrim)
-		s.last, s.created = later(s.last, saved.Last), saved.Created
+		s.last, s.created = segment.Later(s.last, saved.Last), saved.Created
 	}
 }
 

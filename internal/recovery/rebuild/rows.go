@@ -147,9 +147,9 @@ func (s *stream) refs(yield func(catalog.Ref) bool) {
 	var prev segment.Pos
 	linked := false // to a ref
 	for _, t := range s.tracks {
-		prev = later(prev, t.lastDead())
+		prev = segment.Later(prev, t.lastDead())
 		if len(t.chosen) > 0 && !linked {
-			prev = later(prev, t.expiredBefore())
+			prev = segment.Later(prev, t.expiredBefore())
 			linked = true
 		}
 		for rest := t.chosen; len(rest) > 0; {

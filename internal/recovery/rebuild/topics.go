@@ -104,7 +104,7 @@ func (r *run) unknownBefore(c *chain) (at segment.Pos) {
 		case m.OpenEnded || m.Mirrored || m.Last == 0:
 			return segment.Pos{Epoch: c.Epoch + 1}
 		case m.Possible || m.Stream == "":
-			at = later(at, segment.Pos{Epoch: c.Epoch, Seq: m.Last + 1})
+			at = segment.Later(at, segment.Pos{Epoch: c.Epoch, Seq: m.Last + 1})
 		}
 	}
 	return at

@@ -229,12 +229,12 @@ func (r *run) checkTips() {
 			in := interval{t.live(), recorded.Seq + 1}
 			if n := len(t.chosen); n > 0 {
 				in.first = t.chosen[n-1].Last + 1
-				s.last = later(s.last, t.pos(in.first-1))
+				s.last = segment.Later(s.last, t.pos(in.first-1))
 			}
 			if t.chain.Epoch == recorded.Epoch && in.size() > 0 {
 				r.markLost(t, in, Missing{})
 			}
-			s.last = later(s.last, t.lastDead())
+			s.last = segment.Later(s.last, t.lastDead())
 		}
 		if s.liveFrom.Seq > 1 && s.last.Next().Less(s.liveFrom) {
 			s.last = segment.Pos{Epoch: s.liveFrom.Epoch, Seq: s.liveFrom.Seq - 1}
@@ -256,12 +256,12 @@ func (t *track) lastDead() (last segment.Pos) {
 			return s.prev
 		}
 		if s.first < end {
-			last = later(last, t.pos(min(s.last, end-1)))
+			last = segment.Later(last, t.pos(min(s.last, end-1)))
 		}
 	}
 	for _, p := range t.pieces {
 		if p.First < end {
-			last = later(last, t.pos(min(p.Last, end-1)))
+			last = segment.Later(last, t.pos(min(p.Last, end-1)))
 		}
 	}
 	return last

@@ -45,8 +45,8 @@ func (w *Work) Add(s *catalog.Stream, t Target, last segment.Pos, chains []catal
 	if s.Last.Less(deletedEnd) {
 		deletedEnd = s.Last
 	}
-	last = laterPos(last, deletedEnd)
-	newest := laterPos(last, s.Last)
+	last = segment.Later(last, deletedEnd)
+	newest := segment.Later(last, s.Last)
 	shards := map[segment.Epoch]uint32{}
 	for i := range chains {
 		shards[chains[i].Epoch]++
@@ -79,13 +79,6 @@ func lastSeqUpTo(c *catalog.ChainRow, p segment.Pos) segment.Seq {
 	return 0
 }
 
-func laterPos(a, b segment.Pos) segment.Pos {
-	if a.Less(b) {
-		return b
-	}
-	return a
-}
-
 func raise(seqs *map[segment.Chain]segment.Seq, c segment.Chain, seq segment.Seq) {
 	if *seqs == nil {
 		*seqs = map[segment.Chain]segment.Seq{}
@@ -111,7 +104,7 @@ func (w *Work) union(other *Work) Work {
 			continue
 		}
 		same := &out.Targets[n-1]
-		same.Before, same.Replaced = laterPos(same.Before, t.Before), same.Replaced || t.Replaced
+		same.Before, same.Replaced = segment.Later(same.Before, t.Before), same.Replaced || t.Replaced
 	}
 	for _, part := range []*Work{w, other} {
 		for _, p := range part.Prefixes {

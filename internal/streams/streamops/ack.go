@@ -65,7 +65,7 @@ func (m *Manager) Ack(ctx context.Context, id CursorID, last, localEnd segment.T
 		} else if err = cmp.Or(h.checkUndone(ctx, last), err); err == nil {
 			err = c.checkUnambiguous(ctx, h, last.Pos(), localEnd)
 		}
-		if next = later(c.Next, moved.Next); err != nil {
+		if next = segment.Later(c.Next, moved.Next); err != nil {
 			return false, err
 		}
 		if next == c.Next {

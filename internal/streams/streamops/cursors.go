@@ -144,7 +144,7 @@ func (c *cursor) rewind(ctx context.Context, h *history) error {
 	epoch := c.Next.Epoch
 	switch err := h.check(ctx, *c.token()); {
 	case errors.As(err, &forked):
-		c.Next, c.Term = later(c.Uploaded, cmp.Or(forked.From, segment.Pos{Epoch: epoch, Seq: forked.Forked})), 0
+		c.Next, c.Term = segment.Later(c.Uploaded, cmp.Or(forked.From, segment.Pos{Epoch: epoch, Seq: forked.Forked})), 0
 		c.rewound = epochTerm{epoch, forked.Term}
 	case errors.Is(err, catalog.ErrNoPosition): // a rebuilt catalog may not know the term
 		c.Next, c.Term = c.Uploaded, 0
@@ -266,12 +266,12 @@ func (m *Manager) ResetCursor(ctx context.Context, id CursorID, to segment.Pos) 
 	if err != nil {
 		return to, err
 	}
-	if end := later(plan.Stream.Last.Next(), plan.LiveFrom); to == End {
+	if end := segment.Later(plan.Stream.Last.Next(), plan.LiveFrom); to == End {
 		to = end
 	} else if end.Less(to) {
 		return to, fmt.Errorf("%w: stream %q ends at %s, before %s; reset the cursor to an earlier position", catalog.ErrBeyondTip, id.Stream, plan.Stream.Last, to)
 	}
-	c := cursor{id: id, Next: later(to, plan.LiveFrom), version: catalog.AnyVersion}
+	c := cursor{id: id, Next: segment.Later(to, plan.LiveFrom), version: catalog.AnyVersion}
 	resumesCopy := !created && len(plan.Refs) > 0
 	if !forgotten.IsUndelete(id.Name) || resumesCopy {
 		return c.Next, m.saveCursorDurably(ctx, &c)

@@ -46,7 +46,7 @@ func withoutHoles(r *catalog.Ref, rows int64) int64 {
 func (s *Size) addPlan(p *catalog.Plan, from segment.Pos) {
 	for i := range p.Refs {
 		r := &p.Refs[i]
-		s.add(r, later(r.FirstPos(), later(from, p.LiveIn(r.Epoch))).Seq, r.Last)
+		s.add(r, segment.Later(r.FirstPos(), segment.Later(from, p.LiveIn(r.Epoch))).Seq, r.Last)
 	}
 }
 

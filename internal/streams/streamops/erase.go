@@ -185,7 +185,7 @@ func (s *rowSearch) found() *Found {
 			f.Streams++
 		}
 		for _, e := range all.epochs {
-			st.lastFound = later(st.lastFound, segment.Pos{Epoch: e.epoch, Seq: e.seqs.Last()})
+			st.lastFound = segment.Later(st.lastFound, segment.Pos{Epoch: e.epoch, Seq: e.seqs.Last()})
 			f.entries = append(f.entries, erasure.Entry{Chain: s.chainOf(st.Name, e.epoch), Stream: erasure.TagOf(st.Name), Seqs: e.seqs, Restored: st.restored})
 		}
 		st.uncertain.close()

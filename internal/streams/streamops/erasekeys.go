@@ -84,7 +84,7 @@ func (l *searchLane) findOlder(ctx context.Context, st *searchedStream) error {
 		read.damaged = func(Unchecked) {} // the first pass has reported it
 	}
 	for _, at := range st.newest {
-		read.to = later(read.to, at)
+		read.to = segment.Later(read.to, at)
 	}
 	return l.readLive(ctx, read, func(row *coldload.Row) bool {
 		if st.newest.supersedes(row.Pos(), &row.Row) {

@@ -69,7 +69,7 @@ func (s *rowSearch) resumeAfter(ctx context.Context, r *liveRead, cause error) (
 
 // skipDamage reports the rest of the damaged ref, or the hole before the next one.
 func (s *rowSearch) skipDamage(ctx context.Context, r *liveRead, failure *coldload.ReadError) (next segment.Pos, _ error) {
-	at := later(r.from, failure.At)
+	at := segment.Later(r.from, failure.At)
 	plan, err := s.cat.Plan(ctx, catalog.PlanRequest{Stream: r.stream, From: at, Limit: 1})
 	if err != nil {
 		return next, err
@@ -84,9 +84,9 @@ func (s *rowSearch) skipDamage(ctx context.Context, r *liveRead, failure *coldlo
 		holeBefore := ref.PrevLast != (segment.Pos{}) && !ref.PrevLast.Less(at) && !plan.Dead(ref.PrevLast)
 		otherObject := failure.Key != "" && failure.Key != ref.Key
 		if (holeBefore || otherObject) && r.from.Less(ref.FirstPos()) {
-			u.Last, next = later(at, ref.PrevLast), ref.FirstPos()
+			u.Last, next = segment.Later(at, ref.PrevLast), ref.FirstPos()
 		} else {
-			u.First, u.Last, next = later(at, ref.FirstPos()), ref.LastPos(), ref.LastPos().Next()
+			u.First, u.Last, next = segment.Later(at, ref.FirstPos()), ref.LastPos(), ref.LastPos().Next()
 			u.Rows = max(min(ref.Rows, uint64(u.Last.Seq-u.First.Seq)+1), 1)
 		}
 	}

@@ -148,7 +148,7 @@ func (l *searchLane) searchGiven(ctx context.Context, st *searchedStream) error 
 	}
 	to := st.Last
 	if given := st.given.positions; len(given) > 0 {
-		st.next, to = given[0], slices.MinFunc([]segment.Pos{to, given[len(given)-1]}, segment.Pos.Compare)
+		st.next, to = given[0], segment.Earlier(to, given[len(given)-1])
 	}
 	return l.searchStream(ctx, st, to)
 }
@@ -243,8 +243,8 @@ func (l *searchLane) searchChain(ctx context.Context, c *chainScan) error {
 	}
 	start, end := segment.Pos{Epoch: c.chain.Epoch, Seq: 1}, segment.Pos{Epoch: c.chain.Epoch, Seq: c.chain.NextSeq - 1}
 	for _, st := range c.streams {
-		st.next = later(st.next, start)
-		if err := l.searchStream(ctx, st, slices.MinFunc([]segment.Pos{end, st.Last}, segment.Pos.Compare)); err != nil {
+		st.next = segment.Later(st.next, start)
+		if err := l.searchStream(ctx, st, segment.Earlier(end, st.Last)); err != nil {
 			return err
 		}
 	}

@@ -83,7 +83,7 @@ func (e *expiry) findIdle(ctx context.Context, refs []catalog.Ref, w window) err
 	for i := range refs {
 		r := &refs[i]
 		if idle := e.idle.of(r.Stream); idle != 0 && r.Last < w.frontiers[idle].Below {
-			ends[r.Stream] = later(ends[r.Stream], r.LastPos())
+			ends[r.Stream] = segment.Later(ends[r.Stream], r.LastPos())
 		}
 	}
 	if len(ends) == 0 {

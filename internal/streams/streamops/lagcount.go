@@ -69,7 +69,7 @@ func (b *Backlog) addRefs(p *catalog.Plan) {
 		r := &p.Refs[i]
 		s := span{first: r.FirstPos(), last: r.LastPos(), rows: int64(r.Rows), ref: r, live: p.LiveIn(r.Epoch)}
 		if n := len(b.spans); n > 0 { // compaction can merge refs between two pages
-			s.live = later(s.live, b.spans[n-1].last.Next())
+			s.live = segment.Later(s.live, b.spans[n-1].last.Next())
 		}
 		b.spans = append(b.spans, s)
 	}
@@ -105,7 +105,7 @@ func (b *Backlog) numberRefs() (start segment.Pos) {
 		skipGapsAfter(s.first)
 		next, last, guessed = next-s.rows, s.ref.PrevLast, s.guessed || s.rows == 0
 		if s.offset = next; next <= slowest {
-			start = later(start, s.first)
+			start = segment.Later(start, s.first)
 		}
 	}
 	return start
@@ -137,7 +137,7 @@ func (x *Measurement) count(ctx context.Context, b *Backlog, consumer Place) Lag
 	}
 	for i := range b.spans {
 		s := &b.spans[i]
-		at := Place{later(consumer.Next, s.live), consumer.Offset}
+		at := Place{segment.Later(consumer.Next, s.live), consumer.Offset}
 		n, exact := s.unread(at, byOffset)
 		if n == 0 || s.ref.Kind == catalog.RefLost {
 			continue
@@ -166,7 +166,7 @@ func (x *Measurement) count(ctx context.Context, b *Backlog, consumer Place) Lag
 		lag.Records, lag.Estimated = lag.Records+n, lag.Estimated || !exact || cleaned || hidden
 	}
 	published := lag.Records
-	x.addRuns(&lag, b, b.Tail.runs, Place{later(consumer.Next, b.Tail.live), consumer.Offset})
+	x.addRuns(&lag, b, b.Tail.runs, Place{segment.Later(consumer.Next, b.Tail.live), consumer.Offset})
 	lag.unpublished = published == 0 && lag.oldest != segment.Pos{}
 	return lag
 }
@@ -202,7 +202,7 @@ func (x *Measurement) runsOf(ctx context.Context, s *span, consumer Place, erase
 	ref, cache := s.ref, &x.m.lag
 	key := runsKey{object: ref.Key, stream: ref.Stream, first: s.first, last: ref.Last, erased: erased.Count()}
 	if s.rows > fewRuns && (s.first.Less(consumer.Next) || consumer.Offset > s.offset) {
-		key.first, key.offset = later(s.first, consumer.Next), consumer.Offset
+		key.first, key.offset = segment.Later(s.first, consumer.Next), consumer.Offset
 	}
 	runs, tried := cache.runs.get(key)
 	if runs != nil || !download {

@@ -64,10 +64,3 @@ func (m *Manager) putDurably(ctx context.Context, changes ...catalog.StateChange
 func (m *Manager) resumeDelete(ctx context.Context, key string) error {
 	return journal.Resume(ctx, m.state, func(written string) bool { return written == key })
 }
-
-func later(a, b segment.Pos) segment.Pos {
-	if a.Less(b) {
-		return b
-	}
-	return a
-}

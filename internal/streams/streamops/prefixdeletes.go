@@ -191,7 +191,7 @@ func (m *Manager) deletesFrom(ctx context.Context, d *deletion, next segment.Seq
 		return d.last >= next
 	}
 	ref := &d.plan.Refs[0]
-	from := later(segment.Pos{Epoch: ref.Epoch, Seq: next}, d.plan.Stream.LiveFrom)
+	from := segment.Later(segment.Pos{Epoch: ref.Epoch, Seq: next}, d.plan.Stream.LiveFrom)
 	if dense := ref.Rows == uint64(ref.Last-ref.First+1); dense || !ref.FirstPos().Less(from) {
 		return true
 	}
@@ -220,7 +220,7 @@ func (m *Manager) ExpiredUnread(ctx context.Context, prefix string, row *catalog
 	expired := segment.Pos{Epoch: row.Epoch, Seq: row.WatermarkSeq}
 	err := EachStream(ctx, m.cat, prefix, "", func(s *catalog.Stream) (more bool, _ error) {
 		// The rows before LiveFrom were trimmed, which has left a mark if they were unread.
-		from := later(segment.Pos{Epoch: row.Epoch, Seq: next}, s.LiveFrom)
+		from := segment.Later(segment.Pos{Epoch: row.Epoch, Seq: next}, s.LiveFrom)
 		if s.Last.Less(from) || expired.Less(from) {
 			return true, nil
 		}

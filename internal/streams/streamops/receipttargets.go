@@ -40,14 +40,14 @@ func (m *Manager) targetsOf(ctx context.Context, sel *eraseSelection) (w erasure
 			c := sel.chainOf(s.Name, sel.epochs[i].Epoch)
 			mayHaveExpired = mayHaveExpired || expired[c] && c.Epoch <= s.Last.Epoch
 			if seq := masks[c].Of(s.Name).Last(); seq != 0 {
-				last = later(last, segment.Pos{Epoch: c.Epoch, Seq: seq})
+				last = segment.Later(last, segment.Pos{Epoch: c.Epoch, Seq: seq})
 			}
 		}
 		t := erasure.Target{Stream: erasure.TagOf(s.Name), Before: s.LiveFrom, Replaced: cleaned[s.Name]}
 		if t.Replaced {
-			last = later(last, s.Last)
+			last = segment.Later(last, s.Last)
 		}
-		if mayHaveExpired || later(last, t.Before) != (segment.Pos{}) {
+		if mayHaveExpired || segment.Later(last, t.Before) != (segment.Pos{}) {
 			w.Add(s, t, last, chains)
 		}
 	})

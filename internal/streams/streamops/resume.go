@@ -34,7 +34,7 @@ func (m *Manager) resumeIn(ctx context.Context, stream string, p catalog.Plan, n
 	var straddling *catalog.Ref
 	if len(p.Refs) > 0 {
 		r := &p.Refs[0]
-		if lastDeleted, live = r.PrevLast, later(live, p.LiveIn(r.Epoch)); r.Straddles(live) {
+		if lastDeleted, live = r.PrevLast, segment.Later(live, p.LiveIn(r.Epoch)); r.Straddles(live) {
 			straddling = r
 		}
 	}
@@ -101,7 +101,7 @@ func (m *Manager) afterGaps(ctx context.Context, p catalog.Plan, next segment.Po
 			break
 		}
 		last := p.Refs[0].LastPos()
-		found, err := m.hasRow(ctx, refPlan{m.cat, p}, later(next, p.Refs[0].FirstPos()), last)
+		found, err := m.hasRow(ctx, refPlan{m.cat, p}, segment.Later(next, p.Refs[0].FirstPos()), last)
 		if found || err != nil {
 			return next, err
 		}

@@ -106,7 +106,7 @@ func (m *Manager) firstLiveRows(ctx context.Context, q Search) (map[erasure.Tag]
 		}
 		for i := range plans {
 			if p := &plans[i]; len(p.Refs) > 0 {
-				first[erasure.TagOf(page[i].Stream)] = later(p.Refs[0].FirstPos(), p.LiveIn(p.Refs[0].Epoch))
+				first[erasure.TagOf(page[i].Stream)] = segment.Later(p.Refs[0].FirstPos(), p.LiveIn(p.Refs[0].Epoch))
 			}
 		}
 	}

@@ -55,7 +55,7 @@ func (z *sizer) addPlan(ctx context.Context, s *Size, p *catalog.Plan) error {
 			z.topics = &topics
 		}
 		partition := z.topics != nil && z.topics.Has(r.Stream)
-		s.addUnerased(r, later(r.FirstPos(), p.LiveIn(r.Epoch)).Seq, erased, partition)
+		s.addUnerased(r, segment.Later(r.FirstPos(), p.LiveIn(r.Epoch)).Seq, erased, partition)
 	}
 	return nil
 }
