@@ -7,25 +7,19 @@ import (
 	"testing"
 	"time"
 
-	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/streams/erasure"
-	"github.com/strandline/strandline/internal/streams/streamops"
-	"github.com/strandline/strandline/segment"
+	"github.com/strandline/strandline/objstore"
 )
 
-// searchFor runs an erasure of a stream that matches no row.
+// EraseNothing runs an erasure of a stream that matches no row. An external test file sets it, because
+// package erasesearch imports this one.
+var EraseNothing func(ctx context.Context, cat catalog.Catalog, classes objstore.Classes, stream string) error
+
 func (f *fleet) searchFor(w *fleetWriter, stream string) {
 	f.Helper()
-	reader, err := coldload.New(f.cat, w.classes, coldload.Config{})
-	noError(f.T, err)
-	m := streamops.New(f.cat, w.classes, reader)
-	found, err := m.Find(f.Context(), streamops.Search{Stream: stream, NewMatch: func() streamops.Match {
-		return func(*segment.Row, bool) streamops.Verdict { return streamops.Verdict{} }
-	}})
-	noError(f.T, err)
-	commit := streamops.ErasureCommit{Request: erasure.Receipt{ID: "test", Kind: erasure.KindErase}, Committed: func(context.Context) {}}
-	noError(f.T, m.CommitErasure(f.Context(), found, &commit))
+	noError(f.T, EraseNothing(f.Context(), f.cat, w.classes, stream))
 }
 
 func (f *fleet) wantQuarantineRecords(want int) {

@@ -13,8 +13,8 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/catalog/dbsession"
 	"github.com/strandline/strandline/internal/recovery/stranded"
+	"github.com/strandline/strandline/internal/streams/erasesearch"
 	"github.com/strandline/strandline/internal/streams/erasure"
-	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -30,7 +30,7 @@ type Erase struct {
 	// Prefix can be empty, which selects every stream.
 	Prefix *string
 	// NewMatch is called once per goroutine. It is nil with only Positions.
-	NewMatch func() streamops.Match
+	NewMatch func() erasesearch.Match
 	// Values is how many values the verdicts number. Digest identifies them, and how they are matched.
 	Values int
 	Digest uint64
@@ -39,7 +39,7 @@ type Erase struct {
 	// MustMatch has the values that are a mistake if they match no row.
 	MustMatch []RequiredValue
 	// Judge, if set, can refuse the request after the search, before anything is erased.
-	Judge func(*streamops.Findings) error
+	Judge func(*erasesearch.Findings) error
 	// HasKeys means that some of the values are Kafka keys, and ByKeyOnly that all are.
 	HasKeys, ByKeyOnly bool
 	// Positions are positions or tokens in Stream, or PARTITION:OFFSET in Topic.
@@ -50,7 +50,7 @@ type Erase struct {
 	KeepReviewed bool
 	DryRun       bool
 	// Show, if set, gets the rows that a dry run has found. It needs the right to read them.
-	Show func(*streamops.FoundRow) error
+	Show func(*erasesearch.FoundRow) error
 }
 
 // RequiredValue refuses a request in which it matches no row, unless it has matched in an earlier erasure.
@@ -64,7 +64,7 @@ type RequiredValue struct {
 
 // Erased is the result of Erase. Its counts are those of this call.
 type Erased struct {
-	streamops.Findings
+	erasesearch.Findings
 	// Reviewed rows are kept on request. They do not count as Unchecked.
 	Reviewed uint64
 	// MissingFields are paths that no searched row has, although erased or unchecked rows can have them.
@@ -86,7 +86,7 @@ type Erased struct {
 // If rows that may match remain, or the token has limited the search, it returns the result and
 // ErrUnchecked, also in a dry run. After any other error, all or none are erased; repeat it.
 func (s *Session) Erase(ctx context.Context, q Erase) (Erased, error) {
-	e := &erasing{Session: s, q: q}
+	e := &erasing{Session: s, q: q, searcher: erasesearch.New(s.catalog, s.parts.Classes, s.erasures)}
 	if err := e.check(ctx); err != nil {
 		return Erased{}, err
 	}
@@ -144,9 +144,10 @@ func LimitAdvice(limitedTo []string, reference string) string {
 // erasing is one call of Erase.
 type erasing struct {
 	*Session
-	q Erase
+	q        Erase
+	searcher *erasesearch.Searcher
 
-	search    streamops.Search
+	search    erasesearch.Search
 	selection uint64 // see erasure.SelectionOf
 	// named has the selected streams, unless the selection is a prefix.
 	named []string
@@ -159,8 +160,8 @@ type erasing struct {
 	// receipts are read once per attempt, if a name was not found.
 	receipts []erasure.Receipt
 
-	found  *streamops.Found
-	commit streamops.ErasureCommit
+	found  *erasesearch.Found
+	commit erasesearch.Commit
 }
 
 func (e *erasing) run(ctx context.Context) error {
@@ -181,7 +182,7 @@ func (e *erasing) run(ctx context.Context) error {
 	if e.q.Show == nil {
 		return nil
 	}
-	return e.streams.EachFound(ctx, e.found, e.q.Show)
+	return e.searcher.EachFound(ctx, e.found, e.q.Show)
 }
 
 func (e *erasing) outcome(err error) Outcome {
@@ -207,7 +208,7 @@ func (e *erasing) attempt(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if e.found, err = e.streams.Find(ctx, e.search); err != nil {
+	if e.found, err = e.searcher.Find(ctx, e.search); err != nil {
 		return err
 	}
 	e.found.AddUnseen(unseen)
@@ -221,12 +222,12 @@ func (e *erasing) attempt(ctx context.Context) error {
 	if err := e.checkUnprotected(ctx); err != nil { // the search may have taken long
 		return err
 	}
-	return e.streams.CommitErasure(ctx, e.found, &e.commit)
+	return e.searcher.Commit(ctx, e.found, &e.commit)
 }
 
 // unseenRows returns the acknowledged rows that may be of a selected stream, but are not in the log.
 // A position can name none of them.
-func (e *erasing) unseenRows(ctx context.Context) (unseen []streamops.Unchecked, _ error) {
+func (e *erasing) unseenRows(ctx context.Context) (unseen []erasesearch.Unchecked, _ error) {
 	if e.q.NewMatch == nil {
 		return nil, nil
 	}
@@ -241,7 +242,7 @@ func (e *erasing) unseenRows(ctx context.Context) (unseen []streamops.Unchecked,
 	for _, f := range failovers {
 		if selects(f.Chain()) {
 			reason := fmt.Sprintf("a failover may have left rows of shard %d on the disk of %s; salvage or dismiss them, and erase again", f.Shard, f.Name())
-			unseen = append(unseen, streamops.Unchecked{First: f.LastSafePos().Next(), Rows: 1, Reason: reason})
+			unseen = append(unseen, erasesearch.Unchecked{First: f.LastSafePos().Next(), Rows: 1, Reason: reason})
 		}
 	}
 	quarantined, err := e.quarantinedRows(ctx, selects, failovers)
@@ -251,7 +252,7 @@ func (e *erasing) unseenRows(ctx context.Context) (unseen []streamops.Unchecked,
 	unseen = append(unseen, quarantined...)
 	err = e.localView().CheckPrefixLosses(ctx, segment.Pos{}, segment.Pos{}, selects)
 	if errors.Is(err, coldload.ErrLost) {
-		return append(unseen, streamops.Unchecked{Rows: 1, Reason: err.Error()}), nil
+		return append(unseen, erasesearch.Unchecked{Rows: 1, Reason: err.Error()}), nil
 	}
 	return unseen, err
 }

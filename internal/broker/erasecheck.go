@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/streams/erasesearch"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
@@ -52,7 +53,7 @@ func (e *erasing) check(ctx context.Context) error {
 		return err
 	}
 	q := &e.q
-	e.search = streamops.Search{NewMatch: q.NewMatch, Values: q.Values, ByKeyOnly: q.ByKeyOnly && len(q.Positions) == 0}
+	e.search = erasesearch.Search{NewMatch: q.NewMatch, Values: q.Values, ByKeyOnly: q.ByKeyOnly && len(q.Positions) == 0}
 	e.search.NeedsPartition = (q.HasKeys || q.ByKeyOnly) && q.Topic == ""
 	switch {
 	case q.Stream != "":

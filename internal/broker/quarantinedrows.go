@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/recovery/stranded"
+	"github.com/strandline/strandline/internal/streams/erasesearch"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
@@ -16,7 +17,7 @@ import (
 
 // quarantinedRows returns the rows of an erasure's selection that await salvage. It omits the
 // directories of failovers, which are reported already.
-func (e *erasing) quarantinedRows(ctx context.Context, selects func(segment.Chain) bool, failovers []stranded.Failover) (found []streamops.Unchecked, _ error) {
+func (e *erasing) quarantinedRows(ctx context.Context, selects func(segment.Chain) bool, failovers []stranded.Failover) (found []erasesearch.Unchecked, _ error) {
 	all, err := stranded.ListQuarantined(ctx, e.State())
 	if err != nil {
 		return nil, err
@@ -33,7 +34,7 @@ func (e *erasing) quarantinedRows(ctx context.Context, selects func(segment.Chai
 		}
 		if q.Rows > 0 {
 			reason := fmt.Sprintf("rows of shard %d are quarantined on the disk of %s; run strandline salvage --include-unsearched or strandline quarantine rm there, and erase again", q.Shard, q.Name())
-			found = append(found, streamops.Unchecked{Rows: q.Rows, Reason: reason})
+			found = append(found, erasesearch.Unchecked{Rows: q.Rows, Reason: reason})
 		}
 	}
 	return found, nil

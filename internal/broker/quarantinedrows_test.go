@@ -6,8 +6,8 @@ import (
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/recovery/stranded"
+	"github.com/strandline/strandline/internal/streams/erasesearch"
 	"github.com/strandline/strandline/internal/streams/erasure"
-	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -19,8 +19,8 @@ func TestErasureReportsTheQuarantinedRowsOfItsSelection(t *testing.T) {
 		w.Write("b/s", localtier.AckShared, 1, 8)
 		wantUnchecked := func(q broker.Erase, want uint64) {
 			t.Helper()
-			q.DryRun, q.NewMatch = true, func() streamops.Match {
-				return func(*segment.Row, bool) streamops.Verdict { return streamops.Verdict{} }
+			q.DryRun, q.NewMatch = true, func() erasesearch.Match {
+				return func(*segment.Row, bool) erasesearch.Verdict { return erasesearch.Verdict{} }
 			}
 			got, err := b.As(broker.Caller{}).Erase(t.Context(), q)
 			if got.Unchecked != want {

@@ -13,7 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/rowformat"
-	"github.com/strandline/strandline/internal/streams/streamops"
+	"github.com/strandline/strandline/internal/streams/erasesearch"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -126,12 +126,12 @@ func (s *server) finishErasure(response *eraseResponse, r *http.Request, out *sd
 }
 
 // showTo turns the rows of a dry run into text.
-func showTo(show func(sdk.FoundRow) error, newDecoder func() rowformat.RecordDecoder) func(*streamops.FoundRow) error {
+func showTo(show func(sdk.FoundRow) error, newDecoder func() rowformat.RecordDecoder) func(*erasesearch.FoundRow) error {
 	var decode rowformat.RecordDecoder
 	if newDecoder != nil {
 		decode = newDecoder()
 	}
-	return func(found *streamops.FoundRow) error {
+	return func(found *erasesearch.FoundRow) error {
 		row := sdk.FoundRow{Verdict: sdk.RowMatched, Reason: found.Doubt, Stream: found.Stream, Position: found.At.String(), Text: rowText(found, decode)}
 		if found.Superseded {
 			row.Verdict = sdk.RowSuperseded
@@ -143,7 +143,7 @@ func showTo(show func(sdk.FoundRow) error, newDecoder func() rowformat.RecordDec
 }
 
 // rowText has every part of a row that is searched, on one line that is safe in a terminal.
-func rowText(found *streamops.FoundRow, decode rowformat.RecordDecoder) string {
+func rowText(found *erasesearch.FoundRow, decode rowformat.RecordDecoder) string {
 	var record topic.Record
 	if isRecord := found.Partition && record.Decode(found.Row); !isRecord {
 		record = topic.Native(*found.Row)

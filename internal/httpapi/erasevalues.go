@@ -14,7 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/rowformat"
-	"github.com/strandline/strandline/internal/streams/streamops"
+	"github.com/strandline/strandline/internal/streams/erasesearch"
 )
 
 // This file has the rules for the single values of an erasure. None quotes a value.
@@ -89,8 +89,8 @@ func isPlaceholder(value string) bool {
 
 // refuseBroadValues catches a stray entry in a list of people, such as a column's name or a country.
 // A value that is alone in its list was chosen deliberately.
-func refuseBroadValues(r *sdk.EraseRequest) func(*streamops.Findings) error {
-	return func(f *streamops.Findings) error {
+func refuseBroadValues(r *sdk.EraseRequest) func(*erasesearch.Findings) error {
+	return func(f *erasesearch.Findings) error {
 		isMost := func(rows uint64) bool { return rows >= minBroadRows && rows > f.Searched/2 }
 		for _, l := range valueListsOf(r) {
 			if len(l.values) < 2 {
@@ -129,7 +129,7 @@ func requiredValues(r *sdk.EraseRequest) (required []broker.RequiredValue) {
 }
 
 // matchesOf arranges the counts like the request, and counts the values without a row.
-func matchesOf(r *sdk.EraseRequest, counts []streamops.ValueCount) (m sdk.ValueMatches, unmatched int) {
+func matchesOf(r *sdk.EraseRequest, counts []erasesearch.ValueCount) (m sdk.ValueMatches, unmatched int) {
 	for _, l := range valueListsOf(r) {
 		if len(l.values) == 0 {
 			continue

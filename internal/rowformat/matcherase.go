@@ -3,18 +3,18 @@ package rowformat
 import (
 	"strings"
 
-	"github.com/strandline/strandline/internal/streams/streamops"
+	"github.com/strandline/strandline/internal/streams/erasesearch"
 	"github.com/strandline/strandline/segment"
 )
 
 // NewEraseMatch returns a clone in the form that one goroutine of an erasure's search calls.
-func (m *Matcher) NewEraseMatch() streamops.Match {
+func (m *Matcher) NewEraseMatch() erasesearch.Match {
 	clone := m.Clone()
 	var values, names []int
-	return func(row *segment.Row, partition bool) streamops.Verdict {
+	return func(row *segment.Row, partition bool) erasesearch.Verdict {
 		result := clone.Test(row, partition)
 		if result.Verdict == NoMatch {
-			return streamops.Verdict{}
+			return erasesearch.Verdict{}
 		}
 		values, names = values[:0], names[:0]
 		for _, hit := range result.Hits {
@@ -27,9 +27,9 @@ func (m *Matcher) NewEraseMatch() streamops.Match {
 			}
 		}
 		if result.Verdict == Matched {
-			return streamops.Verdict{Matches: true, Values: values, Names: names}
+			return erasesearch.Verdict{Matches: true, Values: values, Names: names}
 		}
 		isBinary := result.Reason == reasonBinary || strings.HasPrefix(result.Reason, reasonSchema)
-		return streamops.Verdict{Doubt: result.Reason, Opaque: isBinary, Names: names}
+		return erasesearch.Verdict{Doubt: result.Reason, Opaque: isBinary, Names: names}
 	}
 }

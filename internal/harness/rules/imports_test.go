@@ -35,7 +35,7 @@ func TestServingLayers(t *testing.T) {
 		"internal/kafka":              {"net/http", module + "/internal/node", module + "/internal/httpapi"},
 		"internal/otlp":               {module + "/internal/node", module + "/internal/httpapi", module + "/coldload", module + "/catalog"},
 	}
-	storage := regexp.MustCompile(`\b(localtier\.(Writer|Open)|coldload\.(Reader|New)|streamops\.(Manager|New)|broker\.(Writer|Reader|Trimmer|Log|StreamView))\b|\.(State|Parts|TopicLog|WithAllRows)\(`)
+	storage := regexp.MustCompile(`\b(localtier\.(Writer|Open)|coldload\.(Reader|New)|streamops\.(Manager|New)|erasesearch\.(Searcher|New)|broker\.(Writer|Reader|Trimmer|Log|StreamView))\b|\.(State|Parts|TopicLog|WithAllRows)\(`)
 	for _, file := range goFiles(t) {
 		dir := path.Dir(file)
 		if forbidden[dir] == nil || strings.HasSuffix(file, "_test.go") {

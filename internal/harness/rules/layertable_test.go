@@ -28,7 +28,8 @@ var layers = map[string]layer{
 	},
 	"client": {"client internal/streams/producerpool", "segment base"},
 	"service": { // the rules of serving and of running a deployment
-		folders: `internal/broker internal/chainread internal/node internal/export/exportsource internal/objcache internal/auditor/dryrun internal/recovery
+		folders: `internal/broker internal/chainread internal/streams/erasesearch
+			internal/node internal/export/exportsource internal/objcache internal/auditor/dryrun internal/recovery
 			internal/server/access internal/server/health internal/server/lag internal/server/memlimit
 			internal/server/settings internal/server/stack internal/server/volumes
 			internal/kafka/topics internal/kafka/groups internal/kafka/transactions internal/kafka/login internal/kafka/users`,

@@ -13,9 +13,9 @@ import (
 	"github.com/strandline/strandline/internal/kafka/groups/membership"
 	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/streams/erasesearch"
 	"github.com/strandline/strandline/internal/streams/producerwindow"
 	"github.com/strandline/strandline/internal/streams/reflimit"
-	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -151,7 +151,7 @@ type Hooks struct {
 	// Key changes the key by which the product knows a record.
 	Key func([]byte) []byte
 	// Match changes the matcher of an erasure.
-	Match func(streamops.Match) streamops.Match
+	Match func(erasesearch.Match) erasesearch.Match
 	// Beat changes a heartbeat of the consumer protocol.
 	Beat func(*membership.Beat)
 	// NoConnectionAge gives each request of a transactional producer a new connection when it arrives.
@@ -215,7 +215,7 @@ func (h *Hooks) writer(w broker.Writer) broker.Writer {
 	return h.Writer(w)
 }
 
-func (h *Hooks) match(m streamops.Match) streamops.Match {
+func (h *Hooks) match(m erasesearch.Match) erasesearch.Match {
 	if h.Match == nil {
 		return m
 	}

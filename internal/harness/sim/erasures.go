@@ -13,7 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/formatlevel"
 	"github.com/strandline/strandline/internal/rowformat"
-	"github.com/strandline/strandline/internal/streams/streamops"
+	"github.com/strandline/strandline/internal/streams/erasesearch"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -49,7 +49,7 @@ type erasureRequest struct {
 type erasureResult struct {
 	Receipt   string `json:"receipt"`
 	Unchecked uint64 `json:"unchecked"`
-	sample    []streamops.Unchecked
+	sample    []erasesearch.Unchecked
 }
 
 // eraseAt runs a request in a writer.
@@ -62,7 +62,7 @@ func (p *process) eraseAt(ctx context.Context, session *broker.Session, q *erasu
 		p.sim.check.violated(ruleStart, "%s: %v", p.name, err)
 		return err
 	}
-	erased, err := session.Erase(ctx, broker.Erase{Stream: q.stream, Values: matcher.Values(), NewMatch: func() streamops.Match {
+	erased, err := session.Erase(ctx, broker.Erase{Stream: q.stream, Values: matcher.Values(), NewMatch: func() erasesearch.Match {
 		return p.sim.cfg.Hooks.match(matcher.NewEraseMatch())
 	}})
 	if errors.Is(err, broker.ErrUnchecked) { // the checker judges the result

@@ -9,8 +9,8 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/streams/erasesearch"
 	"github.com/strandline/strandline/internal/streams/erasure"
-	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -38,8 +38,8 @@ func erasurePlants() []Plant {
 		plant("the owner does not publish first", read, Hooks{Writer: func(w broker.Writer) broker.Writer { return skipsFlush{w} }}, func(cfg *Config) {
 			cfg.localOnly, cfg.SegmentAge = true, 20*time.Second
 		}),
-		plant("it matches other rows too", []Rule{ruleErasedOnly, "I7", ruleSkipped}, Hooks{Match: func(match streamops.Match) streamops.Match {
-			return func(row *segment.Row, partition bool) streamops.Verdict {
+		plant("it matches other rows too", []Rule{ruleErasedOnly, "I7", ruleSkipped}, Hooks{Match: func(match erasesearch.Match) erasesearch.Match {
+			return func(row *segment.Row, partition bool) erasesearch.Verdict {
 				v := match(row, partition)
 				v.Matches = v.Matches || row.Seq%5 == 0
 				return v
@@ -64,8 +64,8 @@ func erasurePlants() []Plant {
 
 // decidingDoubt takes every uncertain row for a match, or for none.
 func decidingDoubt(matches bool) Hooks {
-	return Hooks{Match: func(match streamops.Match) streamops.Match {
-		return func(row *segment.Row, partition bool) streamops.Verdict {
+	return Hooks{Match: func(match erasesearch.Match) erasesearch.Match {
+		return func(row *segment.Row, partition bool) erasesearch.Verdict {
 			v := match(row, partition)
 			if v.Doubt != "" {
 				v.Matches, v.Doubt = matches, ""

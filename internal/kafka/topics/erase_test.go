@@ -20,6 +20,7 @@ import (
 	"github.com/strandline/strandline/internal/harness/failovertest"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
+	"github.com/strandline/strandline/internal/streams/erasesearch"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
@@ -28,15 +29,15 @@ import (
 
 // containing completes a request for the payloads with a text. It cannot tell for the payload "?".
 func containing(text string, q broker.Erase) broker.Erase {
-	q.NewMatch = func() streamops.Match {
-		return func(row *segment.Row, _ bool) streamops.Verdict {
+	q.NewMatch = func() erasesearch.Match {
+		return func(row *segment.Row, _ bool) erasesearch.Verdict {
 			if string(row.Payload) == "?" {
-				return streamops.Verdict{Doubt: "cannot tell"}
+				return erasesearch.Verdict{Doubt: "cannot tell"}
 			}
 			if !bytes.Contains(row.Payload, []byte(text)) {
-				return streamops.Verdict{}
+				return erasesearch.Verdict{}
 			}
-			return streamops.Verdict{Matches: true, Values: []int{0}}
+			return erasesearch.Verdict{Matches: true, Values: []int{0}}
 		}
 	}
 	q.Values = 1

@@ -10,8 +10,8 @@ import (
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/rowformat"
+	"github.com/strandline/strandline/internal/streams/erasesearch"
 	"github.com/strandline/strandline/internal/streams/erasure"
-	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
 // withField is a request for the rows of stream s that have the number 42 at a path.
@@ -129,7 +129,7 @@ func TestDryRunShowsMatchedSupersededAndUncertainRows(t *testing.T) {
 		w.produceKeyed(nil, "a1 b1 a2X")
 		w.appendWords("s", "bob ? bob X bob")
 		var shown []string
-		w.eraseUnchecked(t, containing("X", broker.Erase{Prefix: new(""), DryRun: true, Show: func(r *streamops.FoundRow) error {
+		w.eraseUnchecked(t, containing("X", broker.Erase{Prefix: new(""), DryRun: true, Show: func(r *erasesearch.FoundRow) error {
 			shown = append(shown, fmt.Sprint(string(r.Row.Payload), " ", r.Superseded, " ", r.Doubt))
 			return nil
 		}}))

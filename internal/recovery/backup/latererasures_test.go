@@ -12,8 +12,8 @@ import (
 	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/internal/recovery/bucketindex"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
+	"github.com/strandline/strandline/internal/streams/erasesearch"
 	"github.com/strandline/strandline/internal/streams/erasure"
-	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -22,9 +22,9 @@ func (s *restoreSite) erasePayloads(prefix string, payloads ...string) string {
 	s.Reads = s.Classes
 	b := got(broker.New(&s.Node, broker.RoleCommand, broker.Options{}))
 	b.Serve(nil, node.Newest(got(s.Catalog.Topologies(s.Context()))))
-	return got(b.As(broker.Caller{}).Erase(s.Context(), broker.Erase{Prefix: &prefix, Reference: "T-1", NewMatch: func() streamops.Match {
-		return func(row *segment.Row, _ bool) streamops.Verdict {
-			return streamops.Verdict{Matches: slices.Contains(payloads, string(row.Payload))}
+	return got(b.As(broker.Caller{}).Erase(s.Context(), broker.Erase{Prefix: &prefix, Reference: "T-1", NewMatch: func() erasesearch.Match {
+		return func(row *segment.Row, _ bool) erasesearch.Verdict {
+			return erasesearch.Verdict{Matches: slices.Contains(payloads, string(row.Payload))}
 		}
 	}})).Receipt.ID
 }

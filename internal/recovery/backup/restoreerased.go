@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/catalog/statetable"
 	"github.com/strandline/strandline/internal/recovery/journal"
+	"github.com/strandline/strandline/internal/streams/erasesearch"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
 )
@@ -51,8 +52,7 @@ func (r *restore) eraseAgain(ctx context.Context) error {
 }
 
 func (r *restore) reopenErasures(ctx context.Context, cat catalog.Catalog) error {
-	streams := streamops.New(cat, r.target.Classes, nil)
-	if _, err := streams.EraseAgain(ctx); err != nil {
+	if _, err := erasesearch.EraseAgain(ctx, cat, r.target.Classes); err != nil {
 		return err
 	}
 	head, err := erasure.LoadHead(ctx, cat)
@@ -65,7 +65,7 @@ func (r *restore) reopenErasures(ctx context.Context, cat catalog.Catalog) error
 		return err
 	}
 	err = journal.Batch(ctx, func(ctx context.Context) (err error) {
-		if err := streams.SchedulePurges(ctx, deleted.purged); err != nil {
+		if err := streamops.New(cat, r.target.Classes, nil).SchedulePurges(ctx, deleted.purged); err != nil {
 			return err
 		}
 		reopened, err = erasure.Reopen(ctx, cat, since, head.Serial, &deleted.work)

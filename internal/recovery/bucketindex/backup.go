@@ -12,7 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/internal/recovery/rebuild"
 	"github.com/strandline/strandline/internal/recovery/snapshot"
-	"github.com/strandline/strandline/internal/streams/streamops"
+	"github.com/strandline/strandline/internal/streams/erasesearch"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -92,7 +92,7 @@ func (b backupBuild) fill(ctx context.Context, x *Index, view *backup.View, o *O
 	if !x.Report.HasLaterErasures() {
 		return nil
 	}
-	_, err = streamops.New(x.Catalog, x.Reads, nil).EraseAgain(ctx)
+	_, err = erasesearch.EraseAgain(ctx, x.Catalog, x.Reads)
 	return err
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/recovery/backup"
+	"github.com/strandline/strandline/internal/streams/erasesearch"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
@@ -47,7 +48,7 @@ func (j *job) applyErasures(ctx context.Context, x *index, deployment *client.Cl
 		erased += rows
 	}
 	if erased > 0 {
-		if _, err := streamops.New(x.Catalog, x.Reads, nil).EraseAgain(ctx); err != nil {
+		if _, err := erasesearch.EraseAgain(ctx, x.Catalog, x.Reads); err != nil {
 			return err
 		}
 		j.step("The deployment has erased %s since the snapshot. The copy omits those.", printable.Count(int(erased), "row"))

@@ -1,4 +1,4 @@
-package streamops
+package erasesearch
 
 import (
 	"context"
@@ -13,16 +13,16 @@ import (
 
 // targetsOf returns the streams with found rows, and those with rows that the search could not see:
 // erased, deleted, expired or cleaned ones. It follows the search, which a trim may have overtaken.
-func (m *Manager) targetsOf(ctx context.Context, sel *eraseSelection) (w erasure.Work, _ error) {
-	cleaned, err := m.cleanedPartitions(ctx, sel)
+func (x *Searcher) targetsOf(ctx context.Context, sel *selectedStreams) (w erasure.Work, _ error) {
+	cleaned, err := x.cleanedPartitions(ctx, sel)
 	if err != nil {
 		return w, err
 	}
-	chains, err := m.cat.Chains(ctx)
+	chains, err := x.cat.Chains(ctx)
 	if err != nil {
 		return w, err
 	}
-	masks, err := m.masksOf(ctx, sel)
+	masks, err := x.masksOf(ctx, sel)
 	if err != nil {
 		return w, err
 	}
@@ -30,7 +30,7 @@ func (m *Manager) targetsOf(ctx context.Context, sel *eraseSelection) (w erasure
 	for i := range chains {
 		expired[chains[i].Chain] = chains[i].WatermarkSeq > 0
 	}
-	err = m.eachSelected(ctx, sel, func(s *catalog.Stream) {
+	err = x.eachSelected(ctx, sel, func(s *catalog.Stream) {
 		var last segment.Pos
 		if st := sel.byName[s.Name]; st != nil {
 			last = st.lastFound
@@ -54,16 +54,16 @@ func (m *Manager) targetsOf(ctx context.Context, sel *eraseSelection) (w erasure
 	if err != nil {
 		return w, err
 	}
-	err = m.abbreviate(ctx, sel, &w)
+	err = x.abbreviate(ctx, sel, &w)
 	return w, err
 }
 
 // abbreviate lists every target until no auditor of release 0.7.0 can run.
-func (m *Manager) abbreviate(ctx context.Context, sel *eraseSelection, w *erasure.Work) error {
+func (x *Searcher) abbreviate(ctx context.Context, sel *selectedStreams, w *erasure.Work) error {
 	if !w.IsLong() {
 		return nil
 	}
-	level, err := formatlevel.Read(ctx, m.cat)
+	level, err := formatlevel.Read(ctx, x.cat)
 	if err != nil {
 		return err
 	}
@@ -81,8 +81,8 @@ func (m *Manager) abbreviate(ctx context.Context, sel *eraseSelection, w *erasur
 }
 
 // masksOf reads the stored masks, which can be newer than those of the process's cache.
-func (m *Manager) masksOf(ctx context.Context, sel *eraseSelection) (map[segment.Chain]*erasure.Mask, error) {
-	masks, stored := map[segment.Chain]*erasure.Mask{}, erasure.NewCache(m.state)
+func (x *Searcher) masksOf(ctx context.Context, sel *selectedStreams) (map[segment.Chain]*erasure.Mask, error) {
+	masks, stored := map[segment.Chain]*erasure.Mask{}, erasure.NewCache(x.cat)
 	for i := range sel.epochs {
 		for shard := range segment.Shard(sel.epochs[i].Shards) {
 			c := segment.Chain{Epoch: sel.epochs[i].Epoch, Shard: shard}
@@ -99,15 +99,15 @@ func (m *Manager) masksOf(ctx context.Context, sel *eraseSelection) (map[segment
 }
 
 // cleanedPartitions returns those whose older copies can have replaced values or aborted records.
-func (m *Manager) cleanedPartitions(ctx context.Context, sel *eraseSelection) (map[string]bool, error) {
+func (x *Searcher) cleanedPartitions(ctx context.Context, sel *selectedStreams) (map[string]bool, error) {
 	cleaned := map[string]bool{}
 	if !slices.ContainsFunc(sel.streams, (*searchedStream).isPartition) {
 		return cleaned, nil
 	}
 	var deployment topic.CompactedList
-	if _, err := deployment.Load(ctx, m.state); err != nil {
+	if _, err := deployment.Load(ctx, x.cat); err != nil {
 		return nil, err
 	}
 	mayBeCleaned := func(st *searchedStream) bool { return st.compacted || st.isPartition() && deployment.Transactions }
-	return cleaned, eachCleanedRef(ctx, m.cat, sel.streams, mayBeCleaned, func(ref *catalog.Ref) { cleaned[ref.Stream] = true })
+	return cleaned, eachCleanedRef(ctx, x.cat, sel.streams, mayBeCleaned, func(ref *catalog.Ref) { cleaned[ref.Stream] = true })
 }

@@ -1,4 +1,4 @@
-package streamops
+package erasesearch
 
 import (
 	"context"
@@ -92,7 +92,7 @@ type absentRows struct {
 	unchecked []Unchecked
 }
 
-func (sel *eraseSelection) absentRowsOf(st *searchedStream, masks map[segment.Chain]*erasure.Mask, sample []Unchecked) *absentRows {
+func (sel *selectedStreams) absentRowsOf(st *searchedStream, masks map[segment.Chain]*erasure.Mask, sample []Unchecked) *absentRows {
 	a := &absentRows{deleted: map[segment.Epoch]segment.Seq{}, compacted: st.compacted, last: st.Last}
 	for i := range sel.epochs {
 		c := sel.chainOf(st.Name, sel.epochs[i].Epoch)
@@ -154,11 +154,11 @@ func (g *givenRows) report(f *Findings, absent *absentRows) {
 }
 
 // reportMissing includes the offsets of partitions that have never had a row.
-func (m *Manager) reportMissing(ctx context.Context, sel *eraseSelection, f *Findings) error {
+func (x *Searcher) reportMissing(ctx context.Context, sel *selectedStreams, f *Findings) error {
 	if len(sel.query.Positions)+len(sel.query.Offsets) == 0 {
 		return nil
 	}
-	masks, err := m.masksOf(ctx, sel)
+	masks, err := x.masksOf(ctx, sel)
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package streamops
+package erasesearch
 
 import (
 	"context"
@@ -13,11 +13,12 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/internal/streams/forgotten"
+	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
 )
 
-// eraseSelection is the streams of a Search, and the ends of their chains when it began.
-type eraseSelection struct {
+// selectedStreams is the streams of a Search, and the ends of their chains when it began.
+type selectedStreams struct {
 	query  Search
 	topics topic.Prefix
 	epochs []catalog.Topology
@@ -47,19 +48,19 @@ type searchedStream struct {
 func (st *searchedStream) isPartition() bool { return st.topic != "" }
 
 // selectStreams reads the chains first, so that every stream with a row before their ends is listed.
-func (m *Manager) selectStreams(ctx context.Context, q Search) (_ *eraseSelection, err error) {
-	sel := &eraseSelection{query: q, byName: map[string]*searchedStream{}}
-	if err := m.readChainEnds(ctx, sel); err != nil {
+func (x *Searcher) selectStreams(ctx context.Context, q Search) (_ *selectedStreams, err error) {
+	sel := &selectedStreams{query: q, byName: map[string]*searchedStream{}}
+	if err := x.readChainEnds(ctx, sel); err != nil {
 		return nil, err
 	}
-	if sel.topics, err = topic.LoadPrefix(ctx, m.state); err != nil {
+	if sel.topics, err = topic.LoadPrefix(ctx, x.cat); err != nil {
 		return nil, err
 	}
-	undeletes, err := forgotten.LoadUndeletes(ctx, m.cat)
+	undeletes, err := forgotten.LoadUndeletes(ctx, x.cat)
 	if err != nil {
 		return nil, err
 	}
-	err = m.eachSelected(ctx, sel, func(s *catalog.Stream) {
+	err = x.eachSelected(ctx, sel, func(s *catalog.Stream) {
 		st := &searchedStream{Stream: *s, given: q.givenRowsOf(s.Name)}
 		if name, _, ok := sel.topics.Parse(s.Name); ok {
 			st.topic = name
@@ -70,16 +71,16 @@ func (m *Manager) selectStreams(ctx context.Context, q Search) (_ *eraseSelectio
 	if err != nil {
 		return nil, err
 	}
-	return sel, m.describePartitions(ctx, sel.streams)
+	return sel, x.describePartitions(ctx, sel.streams)
 }
 
 // readChainEnds fails if the catalog lacks a slot that the bucket has.
-func (m *Manager) readChainEnds(ctx context.Context, sel *eraseSelection) error {
-	rows, err := m.cat.Chains(ctx)
+func (x *Searcher) readChainEnds(ctx context.Context, sel *selectedStreams) error {
+	rows, err := x.cat.Chains(ctx)
 	if err != nil {
 		return err
 	}
-	if sel.epochs, err = m.cat.Topologies(ctx); err != nil {
+	if sel.epochs, err = x.cat.Topologies(ctx); err != nil {
 		return err
 	}
 	sel.chains = make(map[segment.Chain]catalog.ChainRow, len(rows))
@@ -88,7 +89,7 @@ func (m *Manager) readChainEnds(ctx context.Context, sel *eraseSelection) error 
 		if stream := sel.query.Stream; stream != "" && c != sel.chainOf(stream, c.Epoch) {
 			continue
 		}
-		if sel.chains[c], err = m.cat.Chain(witness.Reading(ctx, c), c); err != nil {
+		if sel.chains[c], err = x.cat.Chain(witness.Reading(ctx, c), c); err != nil {
 			return err
 		}
 	}
@@ -96,7 +97,7 @@ func (m *Manager) readChainEnds(ctx context.Context, sel *eraseSelection) error 
 }
 
 // chainOf returns the zero Chain for an unknown epoch.
-func (sel *eraseSelection) chainOf(stream string, epoch segment.Epoch) segment.Chain {
+func (sel *selectedStreams) chainOf(stream string, epoch segment.Epoch) segment.Chain {
 	top := catalog.EpochIn(sel.epochs, epoch)
 	if top == nil {
 		return segment.Chain{}
@@ -105,10 +106,10 @@ func (sel *eraseSelection) chainOf(stream string, epoch segment.Epoch) segment.C
 }
 
 // eachSelected lists the selected streams as the catalog has them now.
-func (m *Manager) eachSelected(ctx context.Context, sel *eraseSelection, f func(*catalog.Stream)) error {
+func (x *Searcher) eachSelected(ctx context.Context, sel *selectedStreams, f func(*catalog.Stream)) error {
 	q := &sel.query
 	if q.Stream != "" {
-		s, err := m.cat.Stream(ctx, q.Stream)
+		s, err := x.cat.Stream(ctx, q.Stream)
 		if errors.Is(err, catalog.ErrNotFound) {
 			return nil
 		}
@@ -119,7 +120,7 @@ func (m *Manager) eachSelected(ctx context.Context, sel *eraseSelection, f func(
 		return nil
 	}
 	for _, prefix := range q.Prefixes {
-		err := EachStream(ctx, m.cat, prefix, "", func(s *catalog.Stream) (bool, error) {
+		err := streamops.EachStream(ctx, x.cat, prefix, "", func(s *catalog.Stream) (bool, error) {
 			reserved := strings.HasPrefix(s.Name, "~")
 			if !reserved && (!q.OnlyPartitions || sel.topics.Has(s.Name)) {
 				f(s)
@@ -134,7 +135,7 @@ func (m *Manager) eachSelected(ctx context.Context, sel *eraseSelection, f func(
 }
 
 // describePartitions applies the records of their topics.
-func (m *Manager) describePartitions(ctx context.Context, streams []*searchedStream) error {
+func (x *Searcher) describePartitions(ctx context.Context, streams []*searchedStream) error {
 	partitions := slices.DeleteFunc(slices.Clone(streams), func(st *searchedStream) bool { return !st.isPartition() })
 	for page := range slices.Chunk(partitions, batchSize) {
 		var keys []string
@@ -142,7 +143,7 @@ func (m *Manager) describePartitions(ctx context.Context, streams []*searchedStr
 			keys = append(keys, topic.TopicKeys+st.topic)
 		}
 		slices.Sort(keys)
-		records, err := statetable.GetStates(ctx, m.state, slices.Compact(keys))
+		records, err := statetable.GetStates(ctx, x.cat, slices.Compact(keys))
 		if err != nil {
 			return fmt.Errorf("look up the selected topics: %w", err)
 		}

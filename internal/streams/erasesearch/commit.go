@@ -1,4 +1,4 @@
-package streamops
+package erasesearch
 
 import (
 	"context"
@@ -13,14 +13,15 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/streams/erasure"
+	"github.com/strandline/strandline/objstore"
 )
 
-// ErasureCommit is one request's commit. Use the same value for all attempts of the request, so that
+// Commit is one request's commit. Use the same value for all attempts of the request, so that
 // they share one receipt even without a reference.
-type ErasureCommit struct {
+type Commit struct {
 	// Request is the receipt to ask for, without its counts.
 	Request erasure.Receipt
-	// Search describes the request. CommitErasure adds what it has found.
+	// Search describes the request. Searcher.Commit adds what it has found.
 	Search erasure.Search
 	// Committed runs inside the journal batch of an attempt that has changed something.
 	Committed func(ctx context.Context)
@@ -30,35 +31,35 @@ type ErasureCommit struct {
 	Rows, Superseded uint64
 }
 
-// CommitErasure stores the positions and the receipt in one transaction, and journals them. Readers
+// Commit stores the positions and the receipt in one transaction, and journals them. Readers
 // may return the rows for erasure.Wait longer. Call it in the database session of the search.
-func (m *Manager) CommitErasure(ctx context.Context, f *Found, c *ErasureCommit) error {
-	work, err := m.targetsOf(ctx, f.selection)
+func (x *Searcher) Commit(ctx context.Context, f *Found, c *Commit) error {
+	work, err := x.targetsOf(ctx, f.selection)
 	if err != nil {
 		return fmt.Errorf("nothing was erased: %w", err)
 	}
-	if f.finished, err = m.describeSearch(ctx, f.selection.query); err != nil {
+	if f.finished, err = x.describeSearch(ctx, f.selection.query); err != nil {
 		return fmt.Errorf("nothing was erased: %w", err)
 	}
-	err = m.commitErasures(ctx, func(ctx context.Context) error { return m.tryCommit(ctx, f, work, c) })
+	err = x.commitErasures(ctx, func(ctx context.Context) error { return x.tryCommit(ctx, f, work, c) })
 	if errors.Is(err, erasure.ErrFull) {
-		return m.nameOldestPending(ctx, err)
+		return x.nameOldestPending(ctx, err)
 	}
 	return err
 }
 
 // commitErasures first journals what a request that was killed after its commit has left.
-func (m *Manager) commitErasures(ctx context.Context, attempt func(context.Context) error) error {
+func (x *Searcher) commitErasures(ctx context.Context, attempt func(context.Context) error) error {
 	return journal.BatchResumable(ctx, func(ctx context.Context) error {
-		if err := journal.Resume(ctx, m.state, func(key string) bool { return strings.HasPrefix(key, statetable.Erasure) }); err != nil {
+		if err := journal.Resume(ctx, x.cat, func(key string) bool { return strings.HasPrefix(key, statetable.Erasure) }); err != nil {
 			return err
 		}
 		return statetable.Retry(ctx, func() error { return attempt(ctx) })
 	})
 }
 
-func (m *Manager) tryCommit(ctx context.Context, f *Found, work erasure.Work, c *ErasureCommit) error {
-	pages, err := erasure.Prepare(ctx, m.state, f.entries)
+func (x *Searcher) tryCommit(ctx context.Context, f *Found, work erasure.Work, c *Commit) error {
+	pages, err := erasure.Prepare(ctx, x.cat, f.entries)
 	if err != nil {
 		return err
 	}
@@ -66,11 +67,11 @@ func (m *Manager) tryCommit(ctx context.Context, f *Found, work erasure.Work, c 
 	r.Rows = min(f.Rows, pages.Rows) // a concurrent request may have erased some
 	r.Superseded, r.Streams = pages.Rows-r.Rows, f.Streams
 	work.Serial = pages.Serial
-	receipt, changes, err := erasure.PrepareReceipt(ctx, m.cat, r, work, f.AddTo(c.Search))
+	receipt, changes, err := erasure.PrepareReceipt(ctx, x.cat, r, work, f.AddTo(c.Search))
 	if err != nil {
 		return err
 	}
-	searches, err := erasure.PrepareSearches(ctx, m.cat, f.finished.at, f.finished.records)
+	searches, err := erasure.PrepareSearches(ctx, x.cat, f.finished.at, f.finished.records)
 	if err != nil {
 		return err
 	}
@@ -82,7 +83,7 @@ func (m *Manager) tryCommit(ctx context.Context, f *Found, work erasure.Work, c 
 	if err := checkCommitSize(changes); err != nil {
 		return err
 	}
-	_, err = m.state.UpdateState(ctx, changes...)
+	_, err = x.cat.UpdateState(ctx, changes...)
 	if errors.Is(err, catalog.ErrConflict) {
 		return err
 	}
@@ -116,8 +117,8 @@ func checkCommitSize(changes []catalog.StateChange) error {
 	return nil
 }
 
-func (m *Manager) nameOldestPending(ctx context.Context, full error) error {
-	tasks, err := erasure.Tasks(ctx, m.state, "")
+func (x *Searcher) nameOldestPending(ctx context.Context, full error) error {
+	tasks, err := erasure.Tasks(ctx, x.cat, "")
 	if err != nil {
 		return errors.Join(full, err)
 	}
@@ -131,24 +132,25 @@ func (m *Manager) nameOldestPending(ctx context.Context, full error) error {
 // EraseAgain follows the return of a snapshot's rows, and applies the rule for compacted keys to the
 // erased ones. A snapshot can have older values that were cleaned before the erasure, or lack the
 // newer value for which they were spared. It returns the number of rows that it has erased.
-func (m *Manager) EraseAgain(ctx context.Context) (rows uint64, _ error) {
-	err := dbsession.Run(ctx, m.cat, func(ctx context.Context) error {
-		f, err := m.findSupersededByErased(ctx)
+func EraseAgain(ctx context.Context, cat catalog.Catalog, classes objstore.Classes) (rows uint64, _ error) {
+	x := New(cat, classes, erasure.None()) // the erased rows have the keys
+	err := dbsession.Run(ctx, x.cat, func(ctx context.Context) error {
+		f, err := x.findSupersededByErased(ctx)
 		if err != nil {
 			return err
 		}
 		if f.Superseded == 0 {
 			return nil
 		}
-		return m.commitErasures(ctx, func(ctx context.Context) error {
-			pages, err := erasure.Prepare(ctx, m.state, f.entries)
+		return x.commitErasures(ctx, func(ctx context.Context) error {
+			pages, err := erasure.Prepare(ctx, x.cat, f.entries)
 			if err != nil {
 				return err
 			}
 			if rows = pages.Rows; rows == 0 {
 				return nil
 			}
-			_, err = m.state.UpdateState(ctx, pages.Changes...)
+			_, err = x.cat.UpdateState(ctx, pages.Changes...)
 			return err
 		})
 	})
@@ -158,23 +160,23 @@ func (m *Manager) EraseAgain(ctx context.Context) (rows uint64, _ error) {
 	return rows, nil
 }
 
-func (m *Manager) findSupersededByErased(ctx context.Context) (*Found, error) {
-	head, err := erasure.LoadHead(ctx, m.state)
+func (x *Searcher) findSupersededByErased(ctx context.Context) (*Found, error) {
+	head, err := erasure.LoadHead(ctx, x.cat)
 	if err != nil {
 		return nil, err
 	}
-	topics, err := topic.LoadPrefix(ctx, m.state)
+	topics, err := topic.LoadPrefix(ctx, x.cat)
 	if err != nil {
 		return nil, err
 	}
 	if head.Serial == 0 || topics == "" {
 		return &Found{}, nil
 	}
-	sel, err := m.selectStreams(ctx, Search{Prefixes: []string{string(topics)}, OnlyPartitions: true})
+	sel, err := x.selectStreams(ctx, Search{Prefixes: []string{string(topics)}, OnlyPartitions: true})
 	if err != nil {
 		return nil, err
 	}
-	masks, err := m.masksOf(ctx, sel)
+	masks, err := x.masksOf(ctx, sel)
 	if err != nil {
 		return nil, err
 	}
@@ -184,7 +186,7 @@ func (m *Manager) findSupersededByErased(ctx context.Context) (*Found, error) {
 			st.matched.addSeqs(epoch, masks[sel.chainOf(st.Name, epoch)].Of(st.Name))
 		}
 	}
-	s, err := m.newRowSearch(sel, erasure.None())
+	s, err := x.newRowSearch(sel)
 	if err != nil {
 		return nil, err
 	}

@@ -1,4 +1,4 @@
-package streamops
+package erasesearch
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package streamops
+package erasesearch
 
 import (
 	"cmp"
@@ -22,8 +22,8 @@ type FoundRow struct {
 
 // EachFound reads the rows of a search again, stream by stream and in order. It omits those that no
 // read returns, such as deleted rows that are still stored.
-func (m *Manager) EachFound(ctx context.Context, f *Found, visit func(*FoundRow) error) error {
-	s, err := m.newRowSearch(f.selection, m.reader.Erasures())
+func (x *Searcher) EachFound(ctx context.Context, f *Found, visit func(*FoundRow) error) error {
+	s, err := x.newRowSearch(f.selection)
 	if err != nil {
 		return err
 	}

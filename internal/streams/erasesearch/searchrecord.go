@@ -1,4 +1,4 @@
-package streamops
+package erasesearch
 
 import (
 	"context"
@@ -19,8 +19,8 @@ type finishedSearch struct {
 }
 
 // describeSearch notes which rows of a selection are readable. It follows the search, which a trim may have overtaken.
-func (m *Manager) describeSearch(ctx context.Context, q Search) (finishedSearch, error) {
-	now, err := m.cat.Now(ctx)
+func (x *Searcher) describeSearch(ctx context.Context, q Search) (finishedSearch, error) {
+	now, err := x.cat.Now(ctx)
 	if err != nil {
 		return finishedSearch{}, err
 	}
@@ -28,7 +28,7 @@ func (m *Manager) describeSearch(ctx context.Context, q Search) (finishedSearch,
 	if q.NewMatch == nil { // a position cannot name a deleted row
 		return done, nil
 	}
-	r, err := m.describeChains(ctx, q.Stream, done.at)
+	r, err := x.describeChains(ctx, q.Stream, done.at)
 	if err != nil {
 		return done, err
 	}
@@ -37,7 +37,7 @@ func (m *Manager) describeSearch(ctx context.Context, q Search) (finishedSearch,
 		if part.Stream == "" {
 			r.Selection = erasure.OfPrefix(part.Prefixes[0])
 		}
-		if r.Streams, err = m.firstLiveRows(ctx, part); err != nil {
+		if r.Streams, err = x.firstLiveRows(ctx, part); err != nil {
 			return done, fmt.Errorf("list the searched streams: %w", err)
 		}
 		done.records = append(done.records, r)
@@ -57,14 +57,14 @@ func (q Search) eachSelection() (parts []Search) {
 }
 
 // describeChains returns a record without streams. With a stream, it has only that one's chains.
-func (m *Manager) describeChains(ctx context.Context, stream string, now time.Time) (erasure.SearchRecord, error) {
+func (x *Searcher) describeChains(ctx context.Context, stream string, now time.Time) (erasure.SearchRecord, error) {
 	r := erasure.SearchRecord{At: now}
-	chains, err := m.cat.Chains(ctx)
+	chains, err := x.cat.Chains(ctx)
 	if err != nil {
 		return r, err
 	}
-	var sel eraseSelection
-	if sel.epochs, err = m.cat.Topologies(ctx); err != nil {
+	var sel selectedStreams
+	if sel.epochs, err = x.cat.Topologies(ctx); err != nil {
 		return r, err
 	}
 	for i := range sel.epochs {
@@ -88,9 +88,9 @@ func (m *Manager) describeChains(ctx context.Context, stream string, now time.Ti
 }
 
 // firstLiveRows uses the refs, because a stream that was forgotten and created again has no trim.
-func (m *Manager) firstLiveRows(ctx context.Context, q Search) (map[erasure.Tag]segment.Pos, error) {
+func (x *Searcher) firstLiveRows(ctx context.Context, q Search) (map[erasure.Tag]segment.Pos, error) {
 	var requests []catalog.PlanRequest
-	err := m.eachSelected(ctx, &eraseSelection{query: q}, func(s *catalog.Stream) {
+	err := x.eachSelected(ctx, &selectedStreams{query: q}, func(s *catalog.Stream) {
 		if !s.Deleted {
 			requests = append(requests, catalog.PlanRequest{Stream: s.Name, Limit: 1})
 		}
@@ -100,7 +100,7 @@ func (m *Manager) firstLiveRows(ctx context.Context, q Search) (map[erasure.Tag]
 	}
 	first := make(map[erasure.Tag]segment.Pos, len(requests))
 	for page := range slices.Chunk(requests, batchSize) {
-		plans, err := streambatch.PlanStreams(ctx, m.cat, page)
+		plans, err := streambatch.PlanStreams(ctx, x.cat, page)
 		if err != nil {
 			return nil, err
 		}

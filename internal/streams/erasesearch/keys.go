@@ -1,4 +1,4 @@
-package streamops
+package erasesearch
 
 import (
 	"cmp"
@@ -48,7 +48,7 @@ func (s *rowSearch) findSuperseded(ctx context.Context) error {
 		return nil
 	}
 	// A view from before the reads cannot have forgotten the abort of a row that they return.
-	outcomes, err := txn.NewOutcomes(s.state).Refresh(ctx)
+	outcomes, err := txn.NewOutcomes(s.cat).Refresh(ctx)
 	if err != nil {
 		return err
 	}

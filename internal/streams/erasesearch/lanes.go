@@ -1,4 +1,4 @@
-package streamops
+package erasesearch
 
 import (
 	"cmp"
@@ -14,7 +14,6 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/selection"
 	"github.com/strandline/strandline/segment"
 )
@@ -32,9 +31,8 @@ const (
 
 // rowSearch is one call of Find.
 type rowSearch struct {
-	*eraseSelection
+	*selectedStreams
 	cat    catalog.Catalog
-	state  catalog.StateStore
 	reader *coldload.Reader
 	lanes  []*searchLane
 	values []ValueCount // the lanes add atomically
@@ -56,16 +54,16 @@ func (l *searchLane) addDamageIn(c segment.Chain, u Unchecked) {
 }
 
 // newRowSearch uses a reader of its own, so that the search neither exceeds its memory nor fills a server's caches.
-func (m *Manager) newRowSearch(sel *eraseSelection, hidden *erasure.Cache) (*rowSearch, error) {
+func (x *Searcher) newRowSearch(sel *selectedStreams) (*rowSearch, error) {
 	lanes := chainLanes
 	if len(sel.streams) == 1 {
 		lanes = streamLanes
 	}
-	reader, err := coldload.New(m.cat, m.classes, coldload.Config{MemoryBytes: readAheadBytes / int64(lanes), Erasures: hidden})
+	reader, err := coldload.New(x.cat, x.classes, coldload.Config{MemoryBytes: readAheadBytes / int64(lanes), Erasures: x.erasures})
 	if err != nil {
 		return nil, err
 	}
-	s := &rowSearch{eraseSelection: sel, cat: m.cat, state: m.state, reader: reader, values: make([]ValueCount, sel.query.Values)}
+	s := &rowSearch{selectedStreams: sel, cat: x.cat, reader: reader, values: make([]ValueCount, sel.query.Values)}
 	for range lanes {
 		l := &searchLane{rowSearch: s, damagedTo: map[segment.Chain]segment.Seq{}}
 		if sel.query.NewMatch != nil {
