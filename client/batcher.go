@@ -87,5 +87,5 @@ func (b *Batcher) Close() {
 	b.closed = true
 	b.mu.Unlock()
 	b.calls.Wait()
-	b.queue.drain()
+	b.queue.running.Wait()
 }

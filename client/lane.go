@@ -277,7 +277,8 @@ func (l limits) fitting(appends []*pendingAppend) int {
 	bytes := 0
 	for i, p := range appends {
 		size, bytes = size.plus(p.size()), bytes+p.bytes
-		if size.bytes() > proxyBodyBytes || bytes > l.bytes {
+		tooLarge := size.bytes() > proxyBodyBytes || bytes > l.bytes
+		if tooLarge || p.owner != appends[0].owner {
 			return max(i, 1)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// multiPosts limits the concurrent multi-stream requests for each known owner, and those for all other shards.
+	// multiPosts limits the concurrent multi-stream requests, however many owners there are.
 	multiPosts = 4
 	// maxMultiProducers bounds the streams whose producers are kept between calls, at about 150
 	// bytes each.

@@ -23,7 +23,7 @@ func TestMultiRequestsFitProxiesAndSpanFewShards(t *testing.T) {
 			t.Fatal(err)
 		}
 		requests, fsyncs := 0, 0
-		l := m.queue.planByOwner(todo)[0]
+		l := m.queue.planByOwner(todo)
 		for todo = l.waiting; len(todo) > 0; requests++ {
 			r := todo[:l.limits.fitting(todo)]
 			todo = todo[len(r):]

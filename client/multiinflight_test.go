@@ -56,3 +56,44 @@ func TestMultiAppenderLimitsEachShardsAppendsInFlight(t *testing.T) {
 		})
 	}
 }
+
+// Each request holds its encoded body, so this limit also bounds memory.
+func TestMultiAppenderLimitsItsRequestsAcrossOwners(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const shards, streamsPerShard = multiPosts + 2, 3
+		d, release := newFakeDeployment(t, shards), make(chan struct{})
+		var requests atomic.Int64
+		m := d.client(Config{}).NewMultiAppender(AppendOptions{})
+		m.client.shards.learn(1, shards)
+		for shard := range segment.Shard(shards) {
+			owner := "owner" + strconv.Itoa(int(shard))
+			m.client.remember(shardPlace(shard, shards), "http://"+owner)
+			d.set(owner, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				requests.Add(1)
+				<-release
+				d.serve(w, r)
+			}))
+		}
+		rows := map[string][]segment.Row{}
+		for i := 0; len(rows) < shards*streamsPerShard; i++ {
+			if stream := strconv.Itoa(i); int(segment.ShardOf(stream, shards)) == len(rows)%shards {
+				rows[stream] = rowsOf("x")
+			}
+		}
+		go func() {
+			defer close(release)
+			synctest.Wait()
+			if got := requests.Load(); got != multiPosts {
+				t.Errorf("%d requests are in flight, want %d", got, multiPosts)
+			}
+		}()
+		if _, err := m.Append(t.Context(), rows); err != nil {
+			t.Fatal(err)
+		}
+		if got := requests.Load(); got != shards {
+			t.Errorf("%d requests were sent, want one for each of %d owners", got, shards)
+		}
+		d.wantRows(len(rows))
+	})
+}

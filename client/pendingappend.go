@@ -34,6 +34,7 @@ type pendingAppend struct {
 	// The fields below belong to a MultiAppender.
 	ofStream      *producer
 	firstOfStream bool
+	owner         string // of its shard, if known; a planned request has one owner
 }
 
 // producer also remembers its last acknowledged append, if that is watched for loss.

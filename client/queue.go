@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -21,8 +22,8 @@ import (
 //
 //  1. It waits in a lane, with the appends that may share its request (lane.go). Under append, a lane
 //     gathers calls while its newest request is in flight. A call skips the lane, and goes to step 5 in
-//     its own goroutine, if waiting would gain nothing. Under appendAll, the lanes are planned: they
-//     start with all their appends.
+//     its own goroutine, if waiting would gain nothing. Under appendAll, the lane is planned: it
+//     starts with all its appends.
 //  2. The lane cuts a request that fits its limits, once fewer than its limit are in flight. That limit
 //     is the backpressure, because callers wait until their appends have finished.
 //  3. The request merges the calls for one stream, and gives each append a producer and sequence unless
@@ -155,7 +156,7 @@ func (q *queue) appendAll(ctx context.Context, appends []*pendingAppend) error {
 		p.caller, p.err = c, nil
 	}
 	if len(appends) > 1 {
-		q.drain(q.planByOwner(appends)...)
+		q.drain(q.planByOwner(appends))
 	}
 	if c.err != nil {
 		return c.err
@@ -173,28 +174,30 @@ func (q *queue) appendAll(ctx context.Context, appends []*pendingAppend) error {
 	return c.err
 }
 
-// planByOwner returns a lane for each known owner, and one for the shards without one. A shard's
-// appends are adjacent, because each shard in a request costs the server an fsync.
-func (q *queue) planByOwner(appends []*pendingAppend) (lanes []*lane) {
-	owners, shards := []string(nil), q.client.shards.reportedOrOne()
-	for _, ofShard := range byShard(appends, shards) {
+// planByOwner returns one lane for all owners, so that its limit bounds the requests and the memory of
+// their bodies. An owner's appends are adjacent, and so are a shard's, because each shard in a request
+// costs the server an fsync.
+func (q *queue) planByOwner(appends []*pendingAppend) *lane {
+	shards := q.client.shards.reportedOrOne()
+	groups := byShard(appends, shards)
+	for _, ofShard := range groups {
 		owner := q.client.ownerOf(shardPlace(segment.ShardOf(ofShard[0].stream, shards), shards))
-		i := slices.Index(owners, owner)
-		if i < 0 {
-			i, owners = len(owners), append(owners, owner)
-			lanes = append(lanes, &lane{key: laneKey{planned: true}, limits: q.limits})
+		for _, p := range ofShard {
+			p.owner = owner
 		}
-		lanes[i].add(ofShard...)
 	}
-	return lanes
+	slices.SortStableFunc(groups, func(a, b []*pendingAppend) int { return strings.Compare(a[0].owner, b[0].owner) })
+	planned := &lane{key: laneKey{planned: true}, limits: q.limits}
+	for _, ofShard := range groups {
+		planned.add(ofShard...)
+	}
+	return planned
 }
 
-// drain starts the requests of some planned lanes, and waits until the queue has none in flight.
-func (q *queue) drain(planned ...*lane) {
+// drain starts the requests of a planned lane, and waits until the queue has none in flight.
+func (q *queue) drain(planned *lane) {
 	q.mu.Lock()
-	for _, l := range planned {
-		q.startDue(l)
-	}
+	q.startDue(planned)
 	q.mu.Unlock()
 	q.running.Wait()
 }

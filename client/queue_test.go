@@ -309,7 +309,7 @@ func TestEveryWayToAppendStoresRowsOnceAndInOrder(t *testing.T) {
 				}
 				running.Wait()
 				b.Close()
-				c.combiner.drain()
+				c.combiner.running.Wait()
 				d.done.Wait()
 
 				stored := map[string][]segment.Seq{}
