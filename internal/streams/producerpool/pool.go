@@ -20,7 +20,8 @@ type Producer[T any] struct {
 	// Last is whatever the user records about its last acknowledged append.
 	Last T
 
-	takenFor segment.Chain
+	takenFor  segment.Chain
+	poolEpoch segment.Epoch // when it was taken
 }
 
 // Advance takes the sequence of the next append. A producer without a name gets a new one.
@@ -57,34 +58,40 @@ type Pool[T any] struct {
 //
 // It prefers the most recently used producer, so that a shard can forget those of a past burst.
 func (pool *Pool[T]) Take(expected segment.Chain) Producer[T] {
-	p := pool.takeIdle(expected)
-	p.takenFor = expected
+	p, epoch := pool.takeIdle(expected)
+	p.takenFor, p.poolEpoch = expected, epoch
 	p.Advance()
 	return p
 }
 
-func (pool *Pool[T]) takeIdle(c segment.Chain) Producer[T] {
+// takeIdle also returns the pool's epoch.
+func (pool *Pool[T]) takeIdle(c segment.Chain) (Producer[T], segment.Epoch) {
 	pool.mu.Lock()
 	defer pool.mu.Unlock()
 	idle := pool.idle[c.Shard]
 	if c.Epoch != pool.epoch || len(idle) == 0 {
-		return Producer[T]{}
+		return Producer[T]{}, pool.epoch
 	}
 	pool.idle[c.Shard] = idle[:len(idle)-1]
-	return idle[len(idle)-1]
+	return idle[len(idle)-1], pool.epoch
 }
 
 // Put returns a producer whose append was acknowledged. That of a failed append must not be
 // returned, so that no sequence is used for two appends and none is skipped.
 //
-// Sequences count per chain, so a producer that has now appended to two chains is dropped.
+// Sequences count per chain, so a producer that has now appended to two chains is dropped. A result
+// from another epoch empties the pool, unless the pool has changed its epoch during that append.
 func (pool *Pool[T]) Put(p Producer[T], storedIn segment.Chain) {
 	if p.Sequence > 1 && p.takenFor != storedIn {
 		return
 	}
 	pool.mu.Lock()
 	defer pool.mu.Unlock()
-	if pool.idle == nil || storedIn.Epoch != pool.epoch {
+	otherEpoch := storedIn.Epoch != pool.epoch
+	if late := p.poolEpoch != pool.epoch; late && otherEpoch {
+		return
+	}
+	if pool.idle == nil || otherEpoch {
 		pool.epoch, pool.idle = storedIn.Epoch, map[segment.Shard][]Producer[T]{}
 	}
 	if idle := pool.idle[storedIn.Shard]; len(idle) < segment.MaxProducers { // the shard remembers no more

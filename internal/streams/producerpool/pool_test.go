@@ -54,3 +54,29 @@ func TestResumeNamesTheRefusedAppend(t *testing.T) {
 		t.Errorf("a name that cannot grow was resumed as %+v", p)
 	}
 }
+
+func TestLateResultOfThePreviousEpochKeepsThePool(t *testing.T) {
+	before, after := segment.Chain{Epoch: 1}, segment.Chain{Epoch: 2}
+	var pool Pool[struct{}]
+	pool.Put(pool.Take(before), before)
+	reused, fresh := pool.Take(before), pool.Take(before)
+	current := pool.Take(after)
+	pool.Put(current, after)
+	pool.Put(reused, before)
+	pool.Put(fresh, before)
+	if got := pool.Take(after); got.Name != current.Name {
+		t.Errorf("got %+v, want the idle producer %s", got, current.Name)
+	}
+}
+
+// A deployment that was restored or replaced may have a lower epoch.
+func TestPoolFollowsALowerEpoch(t *testing.T) {
+	before, after := segment.Chain{Epoch: 2}, segment.Chain{Epoch: 1}
+	var pool Pool[struct{}]
+	pool.Put(pool.Take(before), before)
+	current := pool.Take(after)
+	pool.Put(current, after)
+	if got := pool.Take(after); got.Name != current.Name {
+		t.Errorf("got %+v, want the idle producer %s", got, current.Name)
+	}
+}
