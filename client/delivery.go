@@ -73,7 +73,9 @@ func (d delivery) resume(ctx context.Context, j *journey, appends []*pendingAppe
 			d.resumeEach(ctx, a.server, shards)
 			return
 		}
-		appends, failure, d.splitAfter = shards[0], shards[0][0].refusal, 0
+		appends = shards[0]
+		failure = appends[0].refusal
+		d.splitAfter = 0
 		j.q.place = d.client.ownerPlace(appends[0].stream)
 	}
 }
@@ -86,7 +88,9 @@ func (d delivery) try(ctx context.Context, j *journey) (*answer, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, d.splitAfter, errSplit)
 	defer cancel()
 	a, err := j.try(ctx)
-	if _, lost := errors.AsType[*lostError](err); lost && errors.Is(context.Cause(ctx), errSplit) {
+	_, responseLost := errors.AsType[*lostError](err)
+	tookTooLong := errors.Is(context.Cause(ctx), errSplit)
+	if responseLost && tookTooLong {
 		return nil, errSplit
 	}
 	return a, err
@@ -140,7 +144,10 @@ func (d delivery) splitDecided(appends []*pendingAppend) [][]*pendingAppend {
 }
 
 func (p *pendingAppend) mayRetry() bool {
-	if p.refusal == nil || p.uncertain && p.options.AtMostOnce {
+	if p.refusal == nil {
+		return false
+	}
+	if mayStoreTwice := p.uncertain && p.options.AtMostOnce; mayStoreTwice {
 		return false
 	}
 	return p.refusal.Is(ErrUnavailable) || p.refusal.Is(ErrNotOwner)
@@ -152,12 +159,16 @@ func (d delivery) fail(ctx context.Context, appends []*pendingAppend, err error)
 		p.refusal = nil
 	}
 	refusal, refused := errors.AsType[*Problem](err)
-	if refused && ctx.Err() == nil && refusal.maySpareSingleAppends() {
+	if !refused {
+		d.request.fail(appends, err)
+		return
+	}
+	if stillWanted := ctx.Err() == nil; stillWanted && refusal.maySpareSingleAppends() {
 		d.client.noteRefusedRoute(refusal)
 		d.request.finishDecided(appends)
 		return
 	}
-	if refused && refusal.mayFollowWrite() {
+	if refusal.mayFollowWrite() {
 		markUncertain(appends)
 	}
 	d.request.fail(appends, err)
@@ -174,7 +185,8 @@ func (p *Problem) maySpareSingleAppends() bool {
 }
 
 func (p *Problem) mayFollowWrite() bool {
-	return p.Status >= http.StatusInternalServerError && p.Status != http.StatusNotImplemented && !p.wroteNothing()
+	serverFailed := p.Status >= http.StatusInternalServerError && p.Status != http.StatusNotImplemented
+	return serverFailed && !p.wroteNothing()
 }
 
 func markUncertain(appends []*pendingAppend) {

@@ -42,7 +42,8 @@ func (c *Client) routing() routing {
 // noteRefusedRoute recognises a proxy that passes only the routes that name a stream.
 func (c *Client) noteRefusedRoute(p *Problem) {
 	fromProxy := p.Code == "" || p.Code == "no-such-route"
-	if fromProxy && slices.Contains([]int{http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed}, p.Status) {
+	refusesPath := slices.Contains([]int{http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed}, p.Status)
+	if fromProxy && refusesPath {
 		c.routeRefused.Store(new(time.Now()))
 	}
 }
@@ -90,7 +91,8 @@ func (q *queue) laneOf(r routing, p *pendingAppend) *lane {
 	if q.recent != nil && q.recent.key == key {
 		return q.recent
 	}
-	if q.recent = q.lanes[key]; q.recent == nil {
+	q.recent = q.lanes[key]
+	if q.recent == nil {
 		q.recent = &lane{key: key, limits: q.limits}
 		q.lanes[key] = q.recent
 	}
@@ -173,7 +175,9 @@ func (q *queue) startTimer(l *lane) {
 func (q *queue) endTurn(t turn) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if key := &t.lane.key; key.server == "" && key.maySpanShards() && time.Since(t.began) < quickTime {
+	key := &t.lane.key
+	mayJoinServerLane := key.server == "" && key.maySpanShards()
+	if mayJoinServerLane && time.Since(t.began) < quickTime {
 		q.quick[key.shardLevel()] = q.client.ownerOf(shardPlace(key.shard, key.shards))
 	}
 	t.lane.inFlight--
@@ -194,13 +198,18 @@ func (q *queue) dispatch(l *lane) {
 	}
 	waited := len(l.waiting)
 	q.startDue(l)
-	switch {
-	case len(l.waiting) == 0 && l.timer != nil:
-		l.timer.Stop()
-	case len(l.waiting) < waited && len(l.waiting) > 0:
+	tookSome, leftSome := len(l.waiting) < waited, len(l.waiting) > 0
+	if tookSome && leftSome {
 		q.startTimer(l)
 	}
-	if l.inFlight == 0 && q.lanes[l.key] == l {
+	if !leftSome && l.timer != nil {
+		l.timer.Stop()
+	}
+	if l.inFlight > 0 {
+		return
+	}
+	// A timer may fire for a lane that was removed, and another may have its key by then.
+	if current := q.lanes[l.key] == l; current {
 		delete(q.lanes, l.key)
 		q.recent = nil
 	}
@@ -222,8 +231,12 @@ func (q *queue) isDue(l *lane) bool {
 	if l.key.planned || !l.gathering {
 		return true
 	}
-	full := l.bytes >= min(gatherBytes, l.limits.bytes) || len(l.waiting) >= min(multiStreams, l.limits.appends)
-	return l.knowsShards() && (full || int64(len(l.waiting)) >= q.enoughCalls())
+	if !l.knowsShards() {
+		return false
+	}
+	enoughBytes := l.bytes >= min(gatherBytes, l.limits.bytes)
+	fillsRequest := len(l.waiting) >= min(multiStreams, l.limits.appends)
+	return enoughBytes || fillsRequest || int64(len(l.waiting)) >= q.enoughCalls()
 }
 
 // enoughCalls returns how many queued calls need not wait for more. Few callers are limited by

@@ -13,7 +13,11 @@ import (
 
 // mayHaveTransactions reports false if it cannot tell.
 func (b *Broker) mayHaveTransactions(ctx context.Context, stream string) bool {
-	if partition, err := b.rows.IsPartition(ctx, stream); err != nil || !partition {
+	partition, err := b.rows.IsPartition(ctx, stream)
+	if err != nil {
+		return false
+	}
+	if !partition {
 		return false
 	}
 	if b.outcomes.Cached().Used() {
@@ -36,7 +40,11 @@ func (b *Broker) mayHaveHoles(ctx context.Context, stream string) bool {
 
 // hasErasedFrom reports whether a stream has an erased row from a position on, and false if it cannot tell.
 func (e *epoch) hasErasedFrom(ctx context.Context, stream string, from segment.Pos) bool {
-	if stamp, err := e.erasures.Current(ctx); err != nil || stamp == (erasure.Stamp{}) {
+	stamp, err := e.erasures.Current(ctx)
+	if err != nil {
+		return false
+	}
+	if neverErased := stamp == (erasure.Stamp{}); neverErased {
 		return false
 	}
 	for ; from.Epoch <= e.number; from = (segment.Pos{Epoch: from.Epoch + 1}) {
@@ -67,12 +75,18 @@ func (s *Session) skipTrailing(ctx context.Context, id streamops.CursorID) {
 		hasRow = true
 		return false
 	})
-	if failed := err != nil && !errors.Is(err, catalog.ErrNotFound); failed || hasRow {
+	if err != nil && !errors.Is(err, catalog.ErrNotFound) {
+		return
+	}
+	if hasRow {
 		return
 	}
 	aborted := read.LastAborted()
 	// Passing a takeover that the consumer has not seen would hide it from streamops.BareAck.
-	if epoch, term := at.Pulled(); q.TermIn(epoch) > term || aborted.Epoch == epoch && aborted.Term > term {
+	epoch, term := at.Pulled()
+	ownerIsNewer := q.TermIn(epoch) > term
+	abortedInNewerTerm := aborted.Epoch == epoch && aborted.Term > term
+	if ownerIsNewer || abortedInNewerTerm {
 		return
 	}
 	s.skipAborted(ctx, id, at, aborted)
