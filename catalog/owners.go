@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,9 +51,7 @@ func (o Owners) chainsOf(streams []string) []segment.Chain {
 			chains[segment.Chain{Epoch: o.newest + 1}] = true
 		}
 	}
-	return slices.SortedFunc(maps.Keys(chains), func(a, b segment.Chain) int {
-		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Shard, b.Shard))
-	})
+	return slices.SortedFunc(maps.Keys(chains), segment.CompareChains)
 }
 
 type ownersKey struct{}

@@ -61,7 +61,7 @@ func NewPlanner(s Stream, r PlanRequest, limit int, live func(segment.Epoch) (se
 		}
 		p.LiveFrom = p.LiveIn(r.From.Epoch)
 	}
-	p.From = later(r.From, p.LiveFrom)
+	p.From = segment.Later(r.From, p.LiveFrom)
 	return p, nil
 }
 
@@ -96,9 +96,9 @@ func (p *Planner) begin(l *LiveRef) {
 	switch from := p.request.From; {
 	case from == (segment.Pos{}):
 		if p.Dead(l.PrevLast) {
-			p.LiveFrom = later(p.LiveFrom, p.LiveIn(l.PrevLast.Epoch))
+			p.LiveFrom = segment.Later(p.LiveFrom, p.LiveIn(l.PrevLast.Epoch))
 		}
-		p.LiveFrom = later(p.LiveFrom, l.LiveFrom)
+		p.LiveFrom = segment.Later(p.LiveFrom, l.LiveFrom)
 	case from.Epoch < l.Epoch && l.PrevLast.Less(from) && !from.Less(p.Stream.LiveFrom):
 		// A reader that was through with an epoch, whose chain then gave it all up: no row
 		// was given up behind it.
@@ -134,11 +134,4 @@ func (p *Planner) cut(live segment.Pos) {
 		p.Cuts = make(map[segment.Epoch]segment.Pos)
 	}
 	p.Cuts[live.Epoch] = live
-}
-
-func later(a, b segment.Pos) segment.Pos {
-	if a.Less(b) {
-		return b
-	}
-	return a
 }

@@ -6,14 +6,14 @@ import "github.com/strandline/strandline/segment"
 func TrimStream(s Stream, pos segment.Pos) (Stream, error) {
 	err := CheckTrimPos(&s, pos)
 	if err == nil {
-		s.LiveFrom = later(s.LiveFrom, pos)
+		s.LiveFrom = segment.Later(s.LiveFrom, pos)
 	}
 	return s, err
 }
 
 // DeleteStream is the stream after it was trimmed through its tip, and is listed as deleted.
 func DeleteStream(s Stream) Stream {
-	s.LiveFrom, s.Deleted = later(s.LiveFrom, s.Last.Next()), true
+	s.LiveFrom, s.Deleted = segment.Later(s.LiveFrom, s.Last.Next()), true
 	return s
 }
 

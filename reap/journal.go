@@ -1,7 +1,6 @@
 package reap
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,9 +40,7 @@ func (w *Walker) journal(ctx context.Context, streams []catalog.Stream) map[int6
 		}
 		byChain[chain] = append(byChain[chain], s)
 	}
-	chains := slices.SortedFunc(maps.Keys(byChain), func(a, b segment.Chain) int {
-		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Shard, b.Shard))
-	})
+	chains := slices.SortedFunc(maps.Keys(byChain), segment.CompareChains)
 	var mu sync.Mutex // failed
 	var g errgroup.Group
 	g.SetLimit(journalChains)

@@ -41,6 +41,11 @@ type Chain struct {
 
 func (c Chain) String() string { return fmt.Sprintf("%08x.%08x", uint32(c.Epoch), uint32(c.Shard)) }
 
+// CompareChains orders chains by epoch and then by shard, as their keys are.
+func CompareChains(a, b Chain) int {
+	return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Shard, b.Shard))
+}
+
 // Pos is a position in a stream: it orders by epoch, then by seq.
 type Pos struct {
 	Epoch Epoch `json:"epoch"`

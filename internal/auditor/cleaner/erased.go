@@ -109,7 +109,7 @@ func (r *erasedRound) run(ctx context.Context, progress *erasure.Progress, seria
 	}
 	r.rows = map[erasure.Tag]erasedRows{}
 	lastRows := map[segment.Chain][]segment.Seq{}
-	for _, chain := range sortedChains(r.chains) {
+	for _, chain := range slices.SortedFunc(maps.Keys(r.chains), segment.CompareChains) {
 		entries, err := erasure.Entries(ctx, r.state, chain)
 		if err != nil {
 			return err
@@ -155,12 +155,6 @@ func (s *shardPass) begin(ctx context.Context) (err error) {
 	}
 	s.timing.Now, err = s.trustedNow(ctx)
 	return err
-}
-
-func sortedChains[V any](m map[segment.Chain]V) []segment.Chain {
-	return slices.SortedFunc(maps.Keys(m), func(a, b segment.Chain) int {
-		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Shard, b.Shard))
-	})
 }
 
 // rewriteShard makes the shared packs due last, because their gc would race with the later batches.

@@ -1,7 +1,6 @@
 package receipts
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -156,7 +155,7 @@ func (b *receiptBatch) loadTargets(ctx context.Context) (err error) {
 		}
 	}
 	b.entries = map[chainStream][]erasure.Entry{}
-	for _, chain := range sortedChains(chains) {
+	for _, chain := range slices.SortedFunc(maps.Keys(chains), segment.CompareChains) {
 		entries, err := erasure.Entries(ctx, b.Catalog, chain)
 		if err != nil {
 			return err
@@ -336,7 +335,7 @@ func (b *receiptBatch) listPurges(ctx context.Context) (named []erasure.Tag, for
 func (b *receiptBatch) checkSlots(ctx context.Context) error {
 	firstSlot, stored := b.host.FirstSlots(), map[segment.Chain][]segment.Seq{}
 	for _, c := range b.checks {
-		for _, chain := range sortedChains(c.work.Through) {
+		for _, chain := range slices.SortedFunc(maps.Keys(c.work.Through), segment.CompareChains) {
 			row := b.chains[chain]
 			if row == nil || c.has(reasonNotDeleted) {
 				continue
@@ -522,10 +521,4 @@ func (c *receiptCheck) checkBuckets(buckets []Bucket) {
 		}
 	}
 	c.Accepted = accepted && onlyVersioning(c.reasons)
-}
-
-func sortedChains[V any](m map[segment.Chain]V) []segment.Chain {
-	return slices.SortedFunc(maps.Keys(m), func(a, b segment.Chain) int {
-		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Shard, b.Shard))
-	})
 }

@@ -157,7 +157,7 @@ func (s *receiptSearch) readCatalog(ctx context.Context) (err error) {
 	if s.tracked, err = oldcopies.TrackedKeys(ctx, s.Catalog, prefixes); err != nil {
 		return err
 	}
-	for _, chain := range sortedChains(s.firstSlot) {
+	for _, chain := range slices.SortedFunc(maps.Keys(s.firstSlot), segment.CompareChains) {
 		if s.firstSlot[chain], err = s.firstKnownSlot(ctx, chain); err != nil {
 			return err
 		}

@@ -1,7 +1,6 @@
 package check
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -27,9 +26,7 @@ func (w *walk) reclaims(ctx context.Context) error {
 }
 
 func (w *walk) sortedChains() []segment.Chain {
-	return slices.SortedFunc(maps.Keys(w.chains), func(a, b segment.Chain) int {
-		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Shard, b.Shard))
-	})
+	return slices.SortedFunc(maps.Keys(w.chains), segment.CompareChains)
 }
 
 // reclaim reports the first dead ref of a chain. Refs before the marker: one whose

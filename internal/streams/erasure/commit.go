@@ -54,10 +54,7 @@ func Prepare(ctx context.Context, state catalog.StateStore, entries []Entry) (Pr
 		byChain[e.Chain] = append(byChain[e.Chain], e)
 	}
 	p := Prepared{Serial: head.Serial + 1}
-	byKey := func(a, b segment.Chain) int {
-		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.Shard, b.Shard))
-	}
-	for _, c := range slices.SortedFunc(maps.Keys(byChain), byKey) {
+	for _, c := range slices.SortedFunc(maps.Keys(byChain), segment.CompareChains) {
 		if err := p.addChain(ctx, state, c, byChain[c]); err != nil {
 			return Prepared{}, err
 		}
