@@ -145,3 +145,33 @@ func TestPlansAreChecked(t *testing.T) {
 		}
 	}
 }
+
+// A sort would read every ref of an object or a chain before it returned the first page.
+func TestRefsAreReadInIndexOrder(t *testing.T) {
+	d := openAt(t, filepath.Join(t.TempDir(), "catalog.db"), nil)
+	prepareChain(t, d)
+	absorbN(t, d, 1, 1)
+	if _, err := d.Liveness(t.Context(), "key"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := d.ChainRefs(t.Context(), testChain, 1, 8); err != nil {
+		t.Fatal(err)
+	}
+	seen := map[string]bool{}
+	for range d.opt.Readers {
+		c := <-d.readers
+		defer func() { d.readers <- c }()
+		for q := range c.stmts {
+			if !strings.Contains(q, "ORDER BY r.") {
+				continue
+			}
+			seen[q] = true
+			if steps := strings.Join(explain(t, c, q), "\n"); strings.Contains(steps, "TEMP B-TREE") {
+				t.Errorf("%s\n%s", q, steps)
+			}
+		}
+	}
+	if len(seen) != 2 {
+		t.Errorf("%d ordered queries were checked, want 2", len(seen))
+	}
+}
