@@ -41,8 +41,8 @@ type durability struct {
 
 // durableShard is what durability needs from its shard.
 type durableShard interface {
-	chainRow() catalog.ChainRow
-	stoppedBy() error
+	ChainRow() catalog.ChainRow
+	StoppedBy() error
 	leaseRefusal() error
 	traced(ctx context.Context, t Traced) (context.Context, func(error))
 }
@@ -119,7 +119,7 @@ func (d *durability) acknowledge(ctx context.Context, end wal.Offset, last segme
 	}
 	// The lease is checked again after the fsync, because a process that stalled in between
 	// may have lost the chain.
-	if d.shard.stoppedBy() != nil {
+	if d.shard.StoppedBy() != nil {
 		// Returns at once: nil if the shard published the rows before it stopped.
 		return d.waitShared(ctx, cmp.Or(end.Segment, d.WAL().State().Segment))
 	}
@@ -182,7 +182,7 @@ func (d *durability) segmentOf(first, last segment.Seq) segment.ID {
 		}
 	}
 	// The chain row advances before a segment may be unlinked, so this comes second.
-	if d.shard.chainRow().NextSeq > last {
+	if d.shard.ChainRow().NextSeq > last {
 		return 0
 	}
 	return d.WAL().State().Segment // theirs, or one that is absorbed after theirs

@@ -31,7 +31,7 @@ type admission struct {
 
 // admittingShard is what admission needs from its shard.
 type admittingShard interface {
-	refusal() error
+	Refusal() error
 	leaseRefusalAt(now time.Time) error
 	unpublished() (segments int, bytes int64)
 }
@@ -66,7 +66,7 @@ func (a *admission) admit(to [][]segment.Row, q *request) ([][]segment.Row, int6
 
 // admitBytes is admit for a caller that has cut and measured its frames itself.
 func (a *admission) admitBytes(size int64) error {
-	if err := a.shard.refusal(); err != nil {
+	if err := a.shard.Refusal(); err != nil {
 		return err
 	}
 	if size == 0 {

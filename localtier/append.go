@@ -92,7 +92,7 @@ type appendPipeline struct {
 
 // appendShard is what the pipeline needs from its shard.
 type appendShard interface {
-	refusal() error
+	Refusal() error
 	confirmOwner(ctx context.Context, stream string) error
 	flush(ctx context.Context) error
 }

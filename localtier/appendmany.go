@@ -1,6 +1,7 @@
 package localtier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -51,11 +52,8 @@ func (w *Writer) groupAppends(appends []StreamAppend) (groups []*appendGroup) {
 	for i := range appends {
 		a := &appends[i]
 		ack, err := w.checkOptions(&a.Options)
-		if err == nil {
-			err = segment.CheckStream(a.Stream)
-		}
-		a.Result, a.Err = Result{}, err
-		if err != nil {
+		a.Result, a.Err = Result{}, cmp.Or(err, segment.CheckStream(a.Stream))
+		if a.Err != nil {
 			continue
 		}
 		k := key{shard: segment.ShardOf(a.Stream, w.opts.Topology.Shards), ack: ack, request: a.Options.Request}

@@ -170,7 +170,7 @@ func (a *assigner) close(ctx context.Context) (err error) {
 		a.halt(ctx)
 		a.w.stopLoops()
 		err = a.w.each(func(s *shardLog) error {
-			if s.stoppedBy() != nil || a.plan.Reserve {
+			if s.StoppedBy() != nil || a.plan.Reserve {
 				return s.close(ctx)
 			}
 			return s.auto.release(ctx, "")

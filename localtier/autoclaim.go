@@ -20,12 +20,12 @@ var errLostRace = errors.New("another writer claimed the shard first")
 
 // claimedShard is what an autoShard needs from its shard.
 type claimedShard interface {
-	chainRow() catalog.ChainRow
+	ChainRow() catalog.ChainRow
 	fenced(reason string) *FencedError
 	stop(err error)
 	flush(ctx context.Context) error
 	close(ctx context.Context) error
-	stoppedBy() error
+	StoppedBy() error
 }
 
 // autoShard owns the claim and the handover of an automatically assigned shard.
@@ -199,7 +199,7 @@ func (a *autoShard) localIdle() bool {
 		a.lastLocal, a.localEnd = time.Now(), a.WAL().State().DurableNext
 	}
 	quiet := a.Address == "" || time.Since(a.lastLocal) >= a.cfg.LeaseTime
-	return quiet && a.shard.chainRow().NextSeq >= a.localEnd
+	return quiet && a.shard.ChainRow().NextSeq >= a.localEnd
 }
 
 // syncClaim rewrites the claim, and clears Local if the shard is still idle.
@@ -224,12 +224,12 @@ func (a *autoShard) clearLocalIfPublished(ctx context.Context) error {
 		return nil
 	}
 	return a.withClaim(ctx, func(ctx context.Context) error {
-		if running := a.shard.stoppedBy() == nil; !running { // its claim may have been released
+		if running := a.shard.StoppedBy() == nil; !running { // its claim may have been released
 			return nil
 		}
 		// From here on endAppend waits for this lock, so every acknowledged row is already durable.
 		wasLocal := a.local.Swap(false)
-		if a.shard.chainRow().NextSeq < a.WAL().State().DurableNext {
+		if a.shard.ChainRow().NextSeq < a.WAL().State().DurableNext {
 			a.local.Store(wasLocal)
 			return nil
 		}

@@ -39,7 +39,7 @@ func (a *assigner) needsCatalog() bool {
 	if wakeup.Closed(a.stopped) {
 		return false
 	}
-	return !slices.ContainsFunc(a.w.held(), func(s *shardLog) bool { return s.auto.local.Load() && s.refusal() == nil })
+	return !slices.ContainsFunc(a.w.held(), func(s *shardLog) bool { return s.auto.local.Load() && s.Refusal() == nil })
 }
 
 // cutOff returns an error if the writer can take no append for lack of the catalog.

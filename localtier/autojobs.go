@@ -120,7 +120,7 @@ func (a *assigner) maintain(v *assign.View) {
 		if !stored.Claim.Slack {
 			s.auto.hasSlack.Store(false) // the catalog may have lost the update
 		}
-		idle, stopped := s.auto.localIdle(), s.stoppedBy()
+		idle, stopped := s.auto.localIdle(), s.StoppedBy()
 		ownsTerm := stored.Row.Term == s.term && stored.Row.Owner == s.owner
 		switch {
 		case errors.Is(stopped, ErrFenced):
@@ -169,7 +169,7 @@ func (a *assigner) startMoves(v *assign.View) {
 	}
 	for _, move := range a.plan.Give {
 		s, key := a.w.shard(move.Shard), jobKey{move.Shard, jobGive}
-		if s == nil || s.refusal() != nil || a.backingOff(key) {
+		if s == nil || s.Refusal() != nil || a.backingOff(key) {
 			continue
 		}
 		a.self.Offering = true

@@ -309,7 +309,7 @@ func TestPartOfAnAppendMeetsTheMinimum(t *testing.T) {
 		})
 		row := segment.Row{Payload: make([]byte, 10<<20)}
 		_, err := a.Append(n.Context(), "s", []segment.Row{row, row}, AckShared)
-		if published := a.shard(0).chainRow().NextSeq - 1; !errors.Is(err, ErrPartial) || published != 1 {
+		if published := a.shard(0).ChainRow().NextSeq - 1; !errors.Is(err, ErrPartial) || published != 1 {
 			n.Errorf("%d rows were published when the append returned %v", published, err)
 		}
 	})

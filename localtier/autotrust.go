@@ -65,7 +65,7 @@ func (a *assigner) showsAllHeld(v *assign.View) bool {
 	}
 	for _, s := range a.w.held() {
 		isOpen := slices.ContainsFunc(v.Shards, func(x assign.Shard) bool { return x.Row.Chain == s.chain })
-		if !isOpen && s.stoppedBy() == nil {
+		if !isOpen && s.StoppedBy() == nil {
 			return false
 		}
 	}
@@ -139,11 +139,11 @@ func (a *assigner) confirm(ctx context.Context, s *shardLog) (_ *shardLog, err e
 	if a == nil || s == nil {
 		return s, nil
 	}
-	preemptible := s.stoppedBy() == nil && !s.auto.local.Load()
+	preemptible := s.StoppedBy() == nil && !s.auto.local.Load()
 	if preemptible && !a.trust.covers(s.auto) && !a.awaitTrust(ctx, s.auto) {
 		err = a.recheckClaim(ctx, s.auto)
 	}
-	if errors.Is(s.stoppedBy(), ErrFenced) {
+	if errors.Is(s.StoppedBy(), ErrFenced) {
 		return nil, nil
 	}
 	if err != nil {

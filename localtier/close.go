@@ -11,7 +11,7 @@ import (
 
 // flush seals what is open and waits until all of it is absorbed.
 func (s *shardLog) flush(ctx context.Context) error {
-	if err := s.stoppedBy(); err != nil {
+	if err := s.StoppedBy(); err != nil {
 		var over *EpochError
 		if left, _ := s.unpublished(); left == 0 && errors.As(s.progress.refusal(), &over) {
 			return nil // released at the end of its epoch, with everything published

@@ -52,7 +52,7 @@ func (p *appendPipeline) readCondition(ctx context.Context, q *request, frames i
 // append would have been, and visible.
 func (p *appendPipeline) reportMismatch(ctx context.Context, q *request) error {
 	if last, id := q.tip.Unpublished(); id != 0 && p.awaitVisible(ctx, id, last, q.Ack) != nil {
-		return fmt.Errorf("nothing was appended: publish the end of stream %q: %w", q.stream, cmp.Or(context.Cause(ctx), p.shard.refusal()))
+		return fmt.Errorf("nothing was appended: publish the end of stream %q: %w", q.stream, cmp.Or(context.Cause(ctx), p.shard.Refusal()))
 	}
 	// A replaced owner does not know its successor's producers, and would refuse the winner's retry.
 	if err := p.shard.confirmOwner(ctx, q.stream); err != nil {

@@ -159,7 +159,7 @@ func (s *shardLog) createLocally(ctx context.Context, name string, after segment
 			return change{}, errRemovalPending
 		}
 		// Rows that are queued become durable before this frame does.
-		return change{segment.KindConsumerCreate, max(min(after, s.wal.State().Next-1), s.chainRow().WatermarkSeq)}, nil
+		return change{segment.KindConsumerCreate, max(min(after, s.wal.State().Next-1), s.ChainRow().WatermarkSeq)}, nil
 	}})
 }
 
@@ -263,7 +263,7 @@ func (s *shardLog) numberConsumer(ctx context.Context, r consumerRequest) (numbe
 
 // controlRefusal says why the shard takes no consumer frames, or nil.
 func (s *shardLog) controlRefusal() error {
-	if err := s.refusal(); err != nil {
+	if err := s.Refusal(); err != nil {
 		return err
 	}
 	if _, bytes := s.unpublished(); bytes > s.cfg.MaxUnpublished+controlRoom {

@@ -57,7 +57,7 @@ func TestAReplacedOwnerCannotMoveACursorInTheCatalog(t *testing.T) {
 		ctx, s := t.Context(), b.writer.shards[0]
 		table := b.enableMirror()
 		mustCreate(t, b.writer, "worker", 0)
-		next := s.chainRow().NextSeq
+		next := s.ChainRow().NextSeq
 		for name, c := range map[string]struct {
 			term segment.Term
 			to   segment.Consumer

@@ -75,7 +75,7 @@ func (d *durability) mirrorCursor(ctx context.Context, k segment.Consumer, end w
 
 // skipExpired moves a new consumer up to the watermark, as the catalog does when it registers one.
 func (s *shardLog) skipExpired(ctx context.Context, name string) error {
-	watermark := s.chainRow().WatermarkSeq
+	watermark := s.ChainRow().WatermarkSeq
 	if cursor, _ := s.carried.cursor(name); cursor >= watermark {
 		return nil
 	}

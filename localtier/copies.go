@@ -20,7 +20,7 @@ func (s *shardLog) copyLoop(ctx context.Context) {
 			if ctx.Err() != nil {
 				return
 			}
-			s.note("copy slots to every bucket of the set", err)
+			s.NoteFailure("copy slots to every bucket of the set", err)
 			if !pause(ctx, backoff(s.cfg, tries, err)) {
 				return
 			}

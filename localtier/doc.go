@@ -17,7 +17,7 @@
 //	    on it, and salvage.json, how far its rows were appended again
 //
 // Each feature's state has a type of its own, which parts.go connects to the shard. Those that
-// can stand alone are packages in the internal folder, and reach the shard through shardview.go.
+// can stand alone are packages in the internal folder, and reach the shard through small interfaces.
 //
 // The steps, in their order, and the file of each:
 //

@@ -105,7 +105,7 @@ func (s *shardLog) mayBeCleaned(ctx context.Context) bool {
 // whose tombstones are gone from the bucket, where a reader would continue after the next eviction.
 // They can also have rows whose abort is forgotten.
 func (s *shardLog) evictCleaned(ctx context.Context) {
-	row := s.chainRow()
+	row := s.ChainRow()
 	deleted := func(seg wal.SealedSegment) bool { return seg.ID < row.Trimmed && seg.Base < seg.Next }
 	if slices.ContainsFunc(s.wal.Sealed(), deleted) && s.mayBeCleaned(ctx) {
 		for _, seg := range s.wal.Sealed() {
@@ -204,13 +204,13 @@ func (s *shardLog) condemnedEnd(ctx context.Context, row *catalog.ChainRow) (seg
 // rollPast opens an empty segment if id is the newest, which can never be unlinked.
 // The next append goes into it, so a running writer publishes no additional slot.
 func (s *shardLog) rollPast(ctx context.Context, id segment.ID) error {
-	_, err := s.roll(ctx, id)
+	_, err := s.Roll(ctx, id)
 	return err
 }
 
-// roll opens a segment after id, if that is still the newest. Appends are not blocked
+// Roll opens a segment after id, if that is still the newest. Appends are not blocked
 // while it waits for the disk.
-func (s *shardLog) roll(ctx context.Context, id segment.ID) (rolled bool, err error) {
+func (s *shardLog) Roll(ctx context.Context, id segment.ID) (rolled bool, err error) {
 	if s.wal.State().Segment != id || s.isStopped() {
 		return false, nil
 	}
@@ -225,4 +225,4 @@ func (s *shardLog) roll(ctx context.Context, id segment.ID) (rolled bool, err er
 }
 
 // isStopped reports whether the shard accepts no more writes. The cause was logged when it stopped.
-func (s *shardLog) isStopped() bool { return s.stoppedBy() != nil }
+func (s *shardLog) isStopped() bool { return s.StoppedBy() != nil }

@@ -150,7 +150,7 @@ func publishUnder(t *testing.T, w *world, hit func() bool, heal func(), c catalo
 	}
 	s := wr.shards[0]
 	mustSeal(t, s)
-	eventually(t, s, "the first slot is absorbed, or the fault strikes", func() bool { return hit() || s.chainRow().AbsorbedEnd > 1 })
+	eventually(t, s, "the first slot is absorbed, or the fault strikes", func() bool { return hit() || s.ChainRow().AbsorbedEnd > 1 })
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() {

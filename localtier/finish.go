@@ -29,7 +29,7 @@ func (s *shardLog) finish(ctx context.Context, seg wal.SealedSegment) error {
 			return err
 		}
 		// It only holds back housekeeping; the next one says more.
-		s.note("write CHECKPOINT", err)
+		s.NoteFailure("write CHECKPOINT", err)
 	}
 	return s.at(StepCheckpointed)
 }
@@ -57,7 +57,7 @@ func (s *shardLog) catchUpCheckpoint(ctx context.Context) {
 		if err := s.wal.Checkpoint(ctx, *end); err == nil {
 			s.checkpoints.pending.CompareAndSwap(end, nil)
 		} else if ctx.Err() == nil {
-			s.note("write CHECKPOINT", err)
+			s.NoteFailure("write CHECKPOINT", err)
 		}
 	}
 }

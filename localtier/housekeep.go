@@ -21,7 +21,7 @@ const pressureLook = 5 * time.Second
 func (s *shardLog) housekeepLoop(ctx context.Context) {
 	last := s.now()
 	wakeup.Poll{Every: min(s.cfg.Housekeeping, pressureLook)}.Repeat(ctx, func() {
-		if s.now().Sub(last) >= s.cfg.Housekeeping || s.pressed() {
+		if s.now().Sub(last) >= s.cfg.Housekeeping || s.LowOnDisk() {
 			s.housekeep(ctx)
 			last = s.now()
 		}
@@ -48,7 +48,7 @@ func (s *shardLog) housekeep(ctx context.Context) {
 		s.log.Debug("unlinked local segments", "chain", s.chain.String(), "segments", n, "through", removed[n-1])
 	}
 	if err != nil && ctx.Err() == nil && !errors.Is(err, wal.ErrClosed) {
-		s.note("housekeeping", err)
+		s.NoteFailure("housekeeping", err)
 	}
 }
 
@@ -57,12 +57,12 @@ func (s *shardLog) retainFloor() segment.ID {
 	sealed := s.wal.Sealed()
 	return planFloor(floorInput{
 		sealed: sealed, consumers: s.carried.consumers(), reader: min(s.index.holds.lowest(), s.fetchFloor(sealed)),
-		keepAll: s.cfg.HydrateAll, holdMax: s.cfg.ConsumerHoldMax, pressed: s.pressed(),
+		keepAll: s.cfg.HydrateAll, holdMax: s.cfg.ConsumerHoldMax, pressed: s.LowOnDisk(),
 	})
 }
 
-// pressed says that the disk is so full that appends will soon be refused.
-func (s *shardLog) pressed() bool {
+// LowOnDisk reports whether the disk is so full that appends will soon be refused.
+func (s *shardLog) LowOnDisk() bool {
 	free, err := s.disk.left()
 	// A disk that does not answer is no reason to give up what is held; appends ask it
 	// too, and say so.

@@ -28,10 +28,10 @@ import (
 
 // hydratedShard is what a hydrator needs from its shard.
 type hydratedShard interface {
-	chainRow() catalog.ChainRow
-	stoppedBy() error
-	pressed() bool
-	note(doing string, err error)
+	ChainRow() catalog.ChainRow
+	StoppedBy() error
+	LowOnDisk() bool
+	NoteFailure(doing string, err error)
 	at(step Step) error
 }
 
@@ -97,10 +97,10 @@ func (s *hydrator) hydrate(ctx context.Context) {
 		case err == nil:
 			s.hydrated.end()
 			return
-		case ctx.Err() != nil, errors.Is(err, errCut), errors.Is(err, wal.ErrClosed), s.shard.stoppedBy() != nil:
+		case ctx.Err() != nil, errors.Is(err, errCut), errors.Is(err, wal.ErrClosed), s.shard.StoppedBy() != nil:
 			return
 		}
-		s.shard.note("hydrate", err)
+		s.shard.NoteFailure("hydrate", err)
 		if !pause(ctx, backoff(*s.cfg, tries, err)) {
 			return
 		}
@@ -120,7 +120,7 @@ func (s *hydrator) hydrateOnce(ctx context.Context) error {
 	g.SetLimit(s.cfg.Hydrating)
 	for _, slot := range wanted {
 		g.Go(func() error {
-			if end.passed(slot.ID) || gctx.Err() != nil || s.shard.pressed() {
+			if end.passed(slot.ID) || gctx.Err() != nil || s.shard.LowOnDisk() {
 				return context.Cause(gctx)
 			}
 			return s.restoreOne(gctx, slot, &end)
@@ -149,7 +149,7 @@ func (e *hydrateEnd) reached(id segment.ID) {
 
 // wanted lists the standing slots to bring back, newest first.
 func (s *hydrator) wanted(ctx context.Context) ([]catalog.SlotRow, error) {
-	row := s.shard.chainRow()
+	row := s.shard.ChainRow()
 	from := s.hydrateFrom(row)
 	if first, _ := s.index.span(); from >= first {
 		return nil, nil // the ordinary restart asks nobody

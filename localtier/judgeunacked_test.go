@@ -263,7 +263,7 @@ func TestRowWithoutAReceiptWaitsForTheBucket(t *testing.T) {
 		})
 		disk.broken.Store(true)
 		noError(f.T, a.put(AckMirrored))
-		if next := a.shard(0).chainRow().NextSeq; next != 4 {
+		if next := a.shard(0).ChainRow().NextSeq; next != 4 {
 			f.Errorf("row 3 was acknowledged while the bucket ended before %d", next)
 		}
 	})
@@ -283,7 +283,7 @@ func TestPartialAppendWithdrawsTheAckRecordOnlyWithoutAMinimum(t *testing.T) {
 			}
 			r, err := ackrecord.Read(s.fs(), s.dir)
 			noError(f.T, err)
-			recorded, published := r != nil && r.From <= queued.first, s.chainRow().NextSeq > queued.first
+			recorded, published := r != nil && r.From <= queued.first, s.ChainRow().NextSeq > queued.first
 			if want := level == acklevel.Shared; recorded != want || published != want {
 				f.Errorf("minimum %q: record kept %t, row published %t", level, recorded, published)
 			}

@@ -19,7 +19,7 @@ func (s *shardLog) renewLoop(ctx context.Context) {
 	wait := every
 	poll := wakeup.Poll{Pause: func(wakeup.Outcome) time.Duration { return wait }}
 	poll.Run(ctx, func(ctx context.Context) error {
-		asked, seen := s.now(), s.chainRow()
+		asked, seen := s.now(), s.ChainRow()
 		row, err := s.catalog.RenewChain(ctx, s.chain, s.owner, s.term, s.cfg.LeaseTime)
 		if err == nil {
 			if !s.lease.Good() {
@@ -35,18 +35,18 @@ func (s *shardLog) renewLoop(ctx context.Context) {
 		}
 		switch {
 		case isFatal(err):
-			s.stopAndTell(ctx, err)
+			s.StopAndRecord(ctx, err)
 			return wakeup.ErrStop
 		case err == nil:
 			s.mended(renewing) // a shard without rows absorbs nothing that would
 			wait = every
 			s.localMark.Retry(ctx)
 		case errors.Is(err, catalog.ErrFenced):
-			s.stopAndTell(ctx, s.fenced(fmt.Sprintf("the lease could not be renewed: %v", err)))
+			s.StopAndRecord(ctx, s.fenced(fmt.Sprintf("the lease could not be renewed: %v", err)))
 			return wakeup.ErrStop
 		default:
 			if ctx.Err() == nil {
-				s.note(renewing, err)
+				s.NoteFailure(renewing, err)
 			}
 			wait = max(every/10, time.Millisecond)
 		}

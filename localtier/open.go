@@ -73,24 +73,25 @@ type shardLog struct {
 	mirrorTable mirrortable.Store
 
 	// The parts that own the rest of its state; see assemble.
-	partitions *partitions.Shard
-	sealer     *sealing.Sealer
-	producers  *producers.Window
-	localMark  *marks.Local
-	acks       *ackrecord.Recorder
-	mirrorMark *mirroring.Mark
-	receipts   *mirroring.Receipts
-	mirror     *mirroring.Mirror
-	rollback   *rollbackGuard
-	quarantine *quarantineJudge
-	stalls     *stalls
-	uploads    *uploadPipeline
-	summaries  *slotSummaries
-	unfinished *uploadRecords
-	pauses     *streamPauses
-	visible    *visibility
-	hydrator   *hydrator
-	keptCopies *keptCopies
+	partitions   *partitions.Shard
+	partitionLog *partitionLog
+	sealer       *sealing.Sealer
+	producers    *producers.Window
+	localMark    *marks.Local
+	acks         *ackrecord.Recorder
+	mirrorMark   *mirroring.Mark
+	receipts     *mirroring.Receipts
+	mirror       *mirroring.Mirror
+	rollback     *rollbackGuard
+	quarantine   *quarantineJudge
+	stalls       *stalls
+	uploads      *uploadPipeline
+	summaries    *slotSummaries
+	unfinished   *uploadRecords
+	pauses       *streamPauses
+	visible      *visibility
+	hydrator     *hydrator
+	keptCopies   *keptCopies
 
 	// The append path; see appendPipeline.
 	appends    *appendPipeline
@@ -202,7 +203,7 @@ func (s *shardLog) closeLog() error {
 	return s.wal.Close()
 }
 
-// own takes the chain and serves it (03 §3).
+// own takes the chain and serves it.
 func (s *shardLog) own(ctx context.Context) error {
 	if err := s.take(ctx); err != nil {
 		return errors.Join(s.opening("acquire the chain", err), s.closeLog())

@@ -9,7 +9,7 @@ func TestConfirmingAFencePublishesRowsAndHidesDeletedSlots(t *testing.T) {
 	w.mustAppend(wr, "gone", AckShared, "one")
 	w.deleteAndCondemn("gone")
 	w.mustAppend(wr, "kept", AckLocal, "two")
-	if _, err := (partitionLog{wr.shards[0]}).PublishAll(t.Context(), func() {}); err != nil {
+	if _, err := wr.shards[0].partitionLog.PublishAll(t.Context(), func() {}); err != nil {
 		t.Fatal(err)
 	}
 	if first, next, err := wr.Local(t.Context(), "kept"); err != nil || first < 2 || w.chain(0).NextSeq != next {

@@ -27,29 +27,31 @@ func (s *shardLog) newEnv() *shardenv.Env {
 	}
 }
 
-// assemble creates the parts that own a shard's state. Each gets only parts that precede it. It does no I/O.
+// assemble creates the parts that own a shard's state. Each gets only parts that precede it, except that
+// the partitions and their log need each other. It does no I/O.
 func (s *shardLog) assemble(o Options) {
-	env, view, shared := s.newEnv(), shardView{s}, s.limits
-	s.partitions = partitions.NewShard(partitionLog{s}, partitions.Options{
+	env, shared := s.newEnv(), s.limits
+	s.partitionLog = new(partitionLog)
+	s.partitions = partitions.NewShard(s.partitionLog, partitions.Options{
 		Chain: s.chain, Topics: shared.topics, State: s.catalog, Catalog: s.catalog, Classes: s.classes,
 		Now: s.now, Logger: s.log, Delays: env.Delays,
 	})
 	s.sequencer = &sequencer{Env: env, carried: &s.carried, index: &s.index, partitions: s.partitions}
 	recent := recentProducers{carried: &s.carried, sequencer: s.sequencer}
 	s.index.budget, s.index.shard = s.limits.indexes, s.chain.Shard
-	s.sealer = sealing.New(env, view, sealing.Options{
+	s.sealer = sealing.New(env, s, sealing.Options{
 		Window: s.cfg.SharedWindow, DefaultWindow: DefaultSharedWindow, RetryPause: stallPause, Pacing: s.cfg.pacing,
 		RefLimits: s.cfg.RefLimits, Budget: shared.seals, MirrorLimited: shared.mirror.Limited,
 	})
-	s.producers = producers.NewWindow(env, view, recent, producers.Options{
+	s.producers = producers.NewWindow(env, s, recent, producers.Options{
 		Shared: shared.windows, CacheDir: o.ProducerCache, OpenTransactions: s.partitions.OpenTransactions, Backoff: s.cfg.pauseInOutage,
 	})
 	markStore := marks.NewStore(env)
-	s.localMark = marks.NewLocal(env, view, markStore)
-	s.acks = ackrecord.NewRecorder(env, view, shared.mirror, markStore)
-	s.mirrorMark = mirroring.NewMark(env, view, shared.mirror, s.sealer, markStore)
-	s.receipts = mirroring.NewReceipts(env, view, s.mirrorMark, s.acks)
-	s.mirror = mirroring.New(env, view, mirroring.Options{
+	s.localMark = marks.NewLocal(env, s, markStore)
+	s.acks = ackrecord.NewRecorder(env, s, shared.mirror, markStore)
+	s.mirrorMark = mirroring.NewMark(env, s, shared.mirror, s.sealer, markStore)
+	s.receipts = mirroring.NewReceipts(env, s, s.mirrorMark, s.acks)
+	s.mirror = mirroring.New(env, s, mirroring.Options{
 		Sender: shared.mirror, Mark: s.mirrorMark, Receipts: s.receipts, Sealer: s.sealer, SegmentAge: s.cfg.WAL.SegmentAge,
 		Progress: s.progress.forMirror, ProgressLock: &s.progress.mu,
 	})
@@ -62,22 +64,26 @@ func (s *shardLog) assemble(o Options) {
 	s.unfinished = &uploadRecords{env}
 	s.visible = &visibility{progress: &s.progress, mirror: s.mirror, index: &s.index, localMark: s.localMark, unreadable: s.unreadableNow}
 	s.hydrator = &hydrator{Env: env, shard: s, cfg: &s.cfg, index: &s.index, consumers: s.carried.consumers, fetch: shared.fetch}
-	s.keptCopies = &keptCopies{Env: env, writerVersion: s.cfg.WriterVersion, lowOnDisk: s.pressed}
+	s.keptCopies = &keptCopies{Env: env, writerVersion: s.cfg.WriterVersion, lowOnDisk: s.LowOnDisk}
+	*s.partitionLog = partitionLog{
+		Env: env, shard: s, progress: &s.progress, index: &s.index, sequencer: s.sequencer, mirror: s.mirror,
+		carried: &s.carried, window: s.producers, salvage: s.salvage,
+	}
 	s.assembleAppends(env, o)
 }
 
 // assembleAppends creates the steps of an append, from the last to the first.
 func (s *shardLog) assembleAppends(env *shardenv.Env, o Options) {
-	view, shared := shardView{s}, s.limits
+	shared := s.limits
 	s.durability = &durability{
 		Env: env, shard: s, cfg: &s.cfg, progress: &s.progress, index: &s.index,
 		sequencer: s.sequencer, sealer: s.sealer, mirror: s.mirror, acks: s.acks,
 	}
-	s.conditions = condition.NewChecker(env, view, shared.erasures)
+	s.conditions = condition.NewChecker(env, s, shared.erasures)
 	s.pauses = &streamPauses{mu: &s.sequencer.mu, conditions: s.conditions}
 	admit := &admission{Env: env, shard: s, cfg: &s.cfg, progress: &s.progress, disk: &s.disk, stalls: s.stalls, sequencer: s.sequencer}
 	s.retries = &retryChecker{
-		Env: env, shard: s, carried: &s.carried, window: s.producers, originals: originals.NewFinder(env, view, s.producers),
+		Env: env, shard: s, carried: &s.carried, window: s.producers, originals: originals.NewFinder(env, s, s.producers),
 		salvage: s.salvage, partitions: s.partitions, sequencer: s.sequencer, durability: s.durability, onRetry: o.OnRetry,
 	}
 	s.appends = &appendPipeline{

@@ -149,7 +149,7 @@ func (b *batchPlacer) placePart(ctx context.Context, q *request, onlyPart bool) 
 
 func (b *batchPlacer) findOrEnqueue(ctx context.Context, q *request, onlyPart bool) (placement, error) {
 	p := b.pipeline
-	if err := p.shard.refusal(); err != nil {
+	if err := p.shard.Refusal(); err != nil {
 		return placement{}, err
 	}
 	if err := p.retries.admitBatch(q); err != nil {

@@ -301,8 +301,8 @@ func TestSharedRetry(t *testing.T) {
 			default:
 			}
 			away.away.Store(false)
-			if res := <-got; res.First != first.First || res.Last != first.Last || s.chainRow().NextSeq <= res.Last {
-				t.Errorf("%+v, then %+v; absorbed before %d", first, res, s.chainRow().NextSeq)
+			if res := <-got; res.First != first.First || res.Last != first.Last || s.ChainRow().NextSeq <= res.Last {
+				t.Errorf("%+v, then %+v; absorbed before %d", first, res, s.ChainRow().NextSeq)
 			}
 			// And again, once it is absorbed: at once.
 			if res, err := appendAs(t.Context(), a, "p", 1, "s", "p1", AckShared); err != nil || res.First != first.First {

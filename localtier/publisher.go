@@ -64,7 +64,7 @@ func (s *shardLog) publishLoop(ctx context.Context) {
 		case ctx.Err() != nil || errors.Is(err, errCut):
 			return
 		case isFatal(err):
-			s.stopAndTell(ctx, err)
+			s.StopAndRecord(ctx, err)
 			return
 		case errors.Is(err, errAgain):
 			s.uploads.cancelEarly()
@@ -72,7 +72,7 @@ func (s *shardLog) publishLoop(ctx context.Context) {
 		}
 		// Retries can be a second apart on every shard, so not all of them are logged.
 		if doing := fmt.Sprintf("publish segment %d", seg.ID); time.Since(logged) >= s.cfg.MaxBackoff {
-			s.note(doing, err)
+			s.NoteFailure(doing, err)
 			logged = time.Now()
 		} else {
 			s.record(doing, err)
@@ -101,7 +101,7 @@ func (s *shardLog) trackDenial(err error) {
 
 // ready is nil while the shard accepts rows and may upload them.
 func (s *shardLog) ready() error {
-	err := s.refusal()
+	err := s.Refusal()
 	if denied := s.denied.Load(); err == nil && denied != nil {
 		return denied
 	}
@@ -188,7 +188,7 @@ func (s *shardLog) publish(ctx context.Context, seg wal.SealedSegment, doubt boo
 	if err := s.rollback.reconfirm(ctx); err != nil {
 		return err
 	}
-	row := s.chainRow()
+	row := s.ChainRow()
 	if row.LastUUID == seg.UUID && row.NextSeq == seg.Next { // a cloned disk can end the same segment elsewhere
 		// Absorbed already: by an attempt whose answer was lost, or by another who may.
 		return s.finish(ctx, seg)
@@ -219,7 +219,7 @@ func (s *shardLog) publish(ctx context.Context, seg wal.SealedSegment, doubt boo
 // lookAgain reads the chain row after whatever may mean that somebody else was
 // there: at start, after a conflict, an unknown outcome, or a 404.
 func (s *shardLog) lookAgain(ctx context.Context) error {
-	seen := s.chainRow()
+	seen := s.ChainRow()
 	row, err := s.catalog.Chain(ctx, s.chain)
 	if err != nil {
 		return fmt.Errorf("read the chain row: %w", err)

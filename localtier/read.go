@@ -102,7 +102,7 @@ func isReserved(stream string) bool { return strings.HasPrefix(stream, "~") }
 
 // unreadableNow: reads of unpublished rows stop together with appends.
 func (s *shardLog) unreadableNow() error {
-	if err := s.stoppedBy(); err != nil {
+	if err := s.StoppedBy(); err != nil {
 		return err
 	}
 	return s.leaseRefusal()

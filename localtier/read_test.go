@@ -128,7 +128,7 @@ func TestManyStreamsSeal(t *testing.T) {
 	for i := range 12 {
 		w.mustAppend(a, fmt.Sprint("s", i), AckLocal, "row")
 	}
-	eventually(t, s, "a slot of few streams is absorbed", func() bool { return s.chainRow().AbsorbedEnd >= 2 })
+	eventually(t, s, "a slot of few streams is absorbed", func() bool { return s.ChainRow().AbsorbedEnd >= 2 })
 	w.mustClose(a)
 	w.checkStored()
 }

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// refusal returns why the shard accepts no rows at all, or nil.
-func (s *shardLog) refusal() error {
+// Refusal returns why the shard accepts no rows at all, or nil.
+func (s *shardLog) Refusal() error {
 	if err := s.progress.refusal(); err != nil {
 		return err
 	}

@@ -76,10 +76,10 @@ func (w *Writer) retainLoop(ctx context.Context) {
 func (s *shardLog) retainOnce(ctx context.Context, policy catalog.Retention) (RetainOutcome, error) {
 	s.retain.Lock()
 	defer s.retain.Unlock()
-	if err := s.stoppedBy(); err != nil {
+	if err := s.StoppedBy(); err != nil {
 		return RetainOutcome{Kept: "the shard stopped"}, nil //nolint:nilerr // who stopped it said why
 	}
-	row := s.chainRow()
+	row := s.ChainRow()
 	out := RetainOutcome{WatermarkSeq: row.WatermarkSeq, Kept: "the policy keeps everything"}
 	unlinked, err := s.reclaimLocal(ctx, row)
 	out.Unlinked = unlinked
@@ -122,7 +122,7 @@ func (s *shardLog) raise(ctx context.Context, policy catalog.Retention, slots []
 		return catalog.ChainRow{}, false, err
 	}
 	plan := func() (catalog.Watermark, catalog.ChainRow, bool) {
-		row := s.chainRow()
+		row := s.ChainRow()
 		known := row
 		known.NextSeq = next
 		mark, ok := catalog.PlanRetention(catalog.RetentionInput{
@@ -209,7 +209,7 @@ func (s *shardLog) watermarkMoved(row catalog.ChainRow) {
 // adoptWatermark is step 1 at a start. A disk that refuses costs room, not truth.
 func (s *shardLog) adoptWatermark(ctx context.Context, row catalog.ChainRow) {
 	if _, err := s.reclaimLocal(ctx, row); err != nil {
-		s.note("delete expired segments", err)
+		s.NoteFailure("delete expired segments", err)
 	}
 }
 

@@ -21,7 +21,7 @@ var errRecheck = partitions.ErrRecheck
 // producer table, from which it decides that. It is safe for concurrent use.
 type retryChecker struct {
 	*shardenv.Env
-	shard interface{ refusal() error }
+	shard interface{ Refusal() error }
 
 	carried   *carried          // has this chain's producers, including their queued appends
 	window    *producers.Window // has those of earlier epochs, and limits new ones

@@ -191,7 +191,7 @@ func TestFullProducerTableKeepsSlotsSmall(t *testing.T) {
 		w.mustAppendAs(a, uuid.NewString(), 1, "x", false)
 		noError(t, a.Flush(t.Context()))
 		s := a.shards[0]
-		info, err := w.set.First().Head(t.Context(), segment.SlotKey(s.chain, s.chainRow().AbsorbedEnd-1))
+		info, err := w.set.First().Head(t.Context(), segment.SlotKey(s.chain, s.ChainRow().AbsorbedEnd-1))
 		noError(t, err)
 		total += info.Size
 	}

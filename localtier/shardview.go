@@ -4,24 +4,16 @@ import (
 	"context"
 	"errors"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/segment"
 )
 
-// shardView implements the Shard interfaces of the packages in localtier/internal, which document its methods.
-type shardView struct{ s *shardLog }
+// These methods of shardLog exist only for the packages in localtier/internal, whose Shard interfaces
+// document them.
 
-func (v shardView) ChainRow() catalog.ChainRow          { return v.s.chainRow() }
-func (v shardView) SealedBytes() int64                  { return v.s.progress.sealedBytes.Load() }
-func (v shardView) Refusal() error                      { return v.s.refusal() }
-func (v shardView) StoppedBy() error                    { return v.s.stoppedBy() }
-func (v shardView) LowOnDisk() bool                     { return v.s.pressed() }
-func (v shardView) NoteFailure(doing string, err error) { v.s.note(doing, err) }
+func (s *shardLog) SealedBytes() int64 { return s.progress.sealedBytes.Load() }
 
-func (v shardView) Roll(ctx context.Context, id segment.ID) (bool, error) { return v.s.roll(ctx, id) }
-
-func (v shardView) QueueChanged() <-chan struct{} {
-	p := &v.s.progress
+func (s *shardLog) QueueChanged() <-chan struct{} {
+	p := &s.progress
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.sealed) == 0 {
@@ -30,40 +22,34 @@ func (v shardView) QueueChanged() <-chan struct{} {
 	return p.changed
 }
 
-func (v shardView) Ending() bool { return v.s.progress.refusal() != nil }
+func (s *shardLog) Ending() bool { return s.progress.refusal() != nil }
 
-func (v shardView) Stop(ctx context.Context, why error) { v.s.stopAndTell(ctx, why) }
-
-func (v shardView) RereadChain(ctx context.Context) (fatal bool, _ error) {
-	err := v.s.lookAgain(ctx)
+func (s *shardLog) RereadChain(ctx context.Context) (fatal bool, _ error) {
+	err := s.lookAgain(ctx)
 	return isFatal(err), err
 }
 
-func (v shardView) SegmentOf(row segment.Seq) segment.ID {
-	return v.s.durability.segmentOf(row, row)
+func (s *shardLog) SegmentOf(row segment.Seq) segment.ID {
+	return s.durability.segmentOf(row, row)
 }
 
-func (v shardView) WaitShared(ctx context.Context, id segment.ID) error {
-	return v.s.durability.waitShared(ctx, id)
+func (s *shardLog) WaitShared(ctx context.Context, id segment.ID) error {
+	return s.durability.waitShared(ctx, id)
 }
 
-func (v shardView) LocalSpan() (first, next segment.Seq) {
-	v.s.index.settle()
-	return v.s.index.span()
+func (s *shardLog) DurableSpan() (first, next segment.Seq) {
+	s.index.settle()
+	return s.index.span()
 }
 
-func (v shardView) LastLocal(ctx context.Context, stream string, from segment.Seq) (segment.Seq, segment.ID, error) {
-	return v.s.lastLocal(ctx, stream, from)
+func (s *shardLog) Queued(stream string) <-chan struct{} { return s.index.pending.find(stream) }
+
+func (s *shardLog) PinAbsorbed(ctx context.Context) (context.Context, error) {
+	return s.rollback.pinAbsorbed(ctx)
 }
 
-func (v shardView) Queued(stream string) <-chan struct{} { return v.s.index.pending.find(stream) }
-
-func (v shardView) PinAbsorbed(ctx context.Context) (context.Context, error) {
-	return v.s.rollback.pinAbsorbed(ctx)
-}
-
-func (v shardView) ReadRows(ctx context.Context, stream string, from, to segment.Seq, visit func(segment.Row)) (local bool, _ error) {
-	err := v.s.read(ctx, stream, from, to, func(_ string, row segment.Row) bool {
+func (s *shardLog) ReadRows(ctx context.Context, stream string, from, to segment.Seq, visit func(segment.Row)) (local bool, _ error) {
+	err := s.read(ctx, stream, from, to, func(_ string, row segment.Row) bool {
 		visit(row)
 		return true
 	})
@@ -73,10 +59,10 @@ func (v shardView) ReadRows(ctx context.Context, stream string, from, to segment
 	return true, err
 }
 
-func (v shardView) ReadFrames(ctx context.Context, stream string, from, to segment.Seq, visit func(*segment.Frame) bool) (segment.Seq, error) {
-	r := v.s.reader(stream, from, to)
+func (s *shardLog) ReadFrames(ctx context.Context, stream string, from, to segment.Seq, visit func(*segment.Frame) bool) (segment.Seq, error) {
+	r := s.reader(stream, from, to)
 	r.yieldFrame = visit
-	err := v.s.readWith(ctx, r, nil)
+	err := s.readWith(ctx, r, nil)
 	if gone, ok := errors.AsType[*NotLocalError](err); ok {
 		return gone.First, err
 	}

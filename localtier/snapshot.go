@@ -39,7 +39,7 @@ func (s *shardLog) renewSnapshot(ctx context.Context, row *catalog.ChainRow) err
 	if from == 0 || s.snapshots.usable(from) || allCondemned || s.progress.over.Load() {
 		return nil
 	}
-	rolled, err := s.roll(ctx, st.Segment)
+	rolled, err := s.Roll(ctx, st.Segment)
 	if rolled {
 		_, err = s.wal.SealEmpty(context.WithoutCancel(ctx))
 	}

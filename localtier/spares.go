@@ -40,7 +40,7 @@ func (s *shardLog) boundSpares() {
 	}
 	if other := s.limits.spares.add(s); other != nil {
 		if err := other.wal.DropSpares(); err != nil {
-			other.note("remove spare files", err)
+			other.NoteFailure("remove spare files", err)
 		}
 	}
 }

@@ -22,7 +22,7 @@ import (
 // It is safe for concurrent use.
 type rollbackGuard struct {
 	*shardenv.Env
-	shard interface{ chainRow() catalog.ChainRow }
+	shard interface{ ChainRow() catalog.ChainRow }
 	lease *leasePeriod
 
 	unconfirmed atomic.Bool // the witness must advance before the next upload
@@ -94,7 +94,7 @@ func (g *rollbackGuard) reconfirm(ctx context.Context) error {
 	if !g.unconfirmed.Swap(false) {
 		return nil
 	}
-	err := g.confirm(ctx, g.shard.chainRow())
+	err := g.confirm(ctx, g.shard.ChainRow())
 	if err != nil {
 		g.confirmLater()
 	}
@@ -119,7 +119,7 @@ func (g *rollbackGuard) checkAfterLapse(ctx context.Context) error {
 // has begun to register a slot again that the catalog had lost. Both are 0 unless it holds the shard.
 func (w *Writer) Registered(shard segment.Shard) (end segment.ID, replays uint64) {
 	if s := w.shard(shard); s != nil {
-		return s.chainRow().AbsorbedEnd, s.replays.Load()
+		return s.ChainRow().AbsorbedEnd, s.replays.Load()
 	}
 	return 0, 0
 }
@@ -127,7 +127,7 @@ func (w *Writer) Registered(shard segment.Shard) (end segment.ID, replays uint64
 // pinAbsorbed returns a context whose catalog reads see every slot that this writer knows to be registered,
 // or fail. After a failover that lost some, it fails with catalog.ErrUnavailable until they are replayed.
 func (g *rollbackGuard) pinAbsorbed(ctx context.Context) (context.Context, error) {
-	known := g.shard.chainRow().AbsorbedEnd
+	known := g.shard.ChainRow().AbsorbedEnd
 	session, err := g.Catalog.Session(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("read the catalog's session: %w", err)
@@ -199,7 +199,7 @@ func (w *Writer) witnessLoop(ctx context.Context) {
 			// Concurrently, so that no shard keeps serving while another records its stop.
 			_ = w.each(func(s *shardLog) error {
 				if !s.isStopped() {
-					s.stopAndTell(ctx, err)
+					s.StopAndRecord(ctx, err)
 				}
 				return nil
 			})
@@ -228,12 +228,12 @@ func (w *Writer) replayLost(ctx context.Context) {
 		ends[rows[i].Chain] = rows[i].AbsorbedEnd
 	}
 	_ = w.each(func(s *shardLog) error { // other failures are retried by the next poll
-		if err := s.stoppedBy(); err != nil || ends[s.chain] >= s.chainRow().AbsorbedEnd {
+		if err := s.StoppedBy(); err != nil || ends[s.chain] >= s.ChainRow().AbsorbedEnd {
 			return err
 		}
 		err := s.lookAgain(ctx)
 		if witness.IsStale(err) {
-			s.stopAndTell(ctx, err)
+			s.StopAndRecord(ctx, err)
 		}
 		return err
 	})

@@ -31,7 +31,7 @@ func TestProcessSharesOneVerdictOnAStaleCatalog(t *testing.T) {
 		},
 		"one shard": func(_ *fleet, w *fleetWriter, _ *witness.Monitor) error {
 			w.shard(0).stop(witness.Stale("it lost this writer's term"))
-			return w.shard(1).refusal()
+			return w.shard(1).Refusal()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 
 // watchedShard is what stalls needs from its shard.
 type watchedShard interface {
-	stoppedBy() error
+	StoppedBy() error
 	lastAbsorbed() segment.ID
 	unpublished() (segments int, bytes int64)
 }
@@ -70,7 +70,7 @@ func (u *unchanged[T]) sample(position T, pending bool) time.Duration {
 
 // reason describes why the shard's rows do not reach the bucket, or returns "".
 func (s *stalls) reason() string {
-	if s.shard.stoppedBy() != nil {
+	if s.shard.StoppedBy() != nil {
 		return "" // its state reports that
 	}
 	return cmp.Or(s.writeStalled(), s.publishing.Stalled(), s.sealStalled())
@@ -82,7 +82,7 @@ const slowUpload = 2 * time.Second
 func (l topicLog) Acknowledges(shard segment.Shard) bool {
 	needsBucket := l.w.atLeastMinimum(l.w.batchAck(true)) == AckShared
 	for _, s := range l.w.held() {
-		if s.chain.Shard == shard && s.stoppedBy() == nil {
+		if s.chain.Shard == shard && s.StoppedBy() == nil {
 			return !needsBucket || !s.progress.uploadOverdue()
 		}
 	}

@@ -103,8 +103,8 @@ func (s *shardLog) stop(err error) {
 	}
 }
 
-// stopAndTell stops the service and records why where everybody looks.
-func (s *shardLog) stopAndTell(ctx context.Context, err error) {
+// StopAndRecord stops the service, and records why in the audit table.
+func (s *shardLog) StopAndRecord(ctx context.Context, err error) {
 	s.stop(err)
 	s.auditStop(ctx, err)
 }
@@ -121,8 +121,8 @@ func (s *shardLog) retire() {
 	p.broadcast()
 }
 
-// stoppedBy is the sticky reason, or nil.
-func (s *shardLog) stoppedBy() error {
+// StoppedBy returns the first reason for which the shard stopped, or nil.
+func (s *shardLog) StoppedBy() error {
 	if !s.progress.over.Load() {
 		return nil
 	}
@@ -131,8 +131,8 @@ func (s *shardLog) stoppedBy() error {
 	return s.progress.stopped
 }
 
-// note remembers a failure that will be tried again.
-func (s *shardLog) note(doing string, err error) {
+// NoteFailure remembers a failure that will be tried again.
+func (s *shardLog) NoteFailure(doing string, err error) {
 	s.record(doing, err)
 	s.log.Warn("shard operation failed; retrying", "chain", s.chain.String(), "error", fmt.Errorf("%s: %w", doing, err))
 }
@@ -187,8 +187,8 @@ func (s *shardLog) chainMoved(row catalog.ChainRow) {
 	p.broadcast()
 }
 
-// chainRow is the row as last seen.
-func (s *shardLog) chainRow() catalog.ChainRow {
+// ChainRow is the row as last seen.
+func (s *shardLog) ChainRow() catalog.ChainRow {
 	s.progress.mu.Lock()
 	defer s.progress.mu.Unlock()
 	return s.progress.row

@@ -44,7 +44,7 @@ func (s *shardLog) streamEndsBefore(ctx context.Context, from, next segment.Seq)
 	h := s.index.holds.begin()
 	defer h.end()
 	ends := map[string]segment.Seq{}
-	for seq := cmp.Or(from, s.chainRow().NextSeq, 1); seq < next; {
+	for seq := cmp.Or(from, s.ChainRow().NextSeq, 1); seq < next; {
 		v, err := s.index.look(ctx, seq, "", h)
 		switch first, _ := s.index.span(); {
 		case errors.Is(err, errNotHere) && from == 0 && seq < first:
@@ -63,13 +63,13 @@ func (s *shardLog) streamEndsBefore(ctx context.Context, from, next segment.Seq)
 	return ends, nil
 }
 
-// lastLocal returns a stream's last durable row and its segment, or 0 if it is before from.
-func (s *shardLog) lastLocal(ctx context.Context, stream string, from segment.Seq) (segment.Seq, segment.ID, error) {
+// LastLocal returns a stream's last durable row and its segment, or 0 if it is before from.
+func (s *shardLog) LastLocal(ctx context.Context, stream string, from segment.Seq) (segment.Seq, segment.ID, error) {
 	h := s.index.holds.begin()
 	defer h.end()
 	for _, end := s.index.span(); end > from; {
 		v, err := s.index.look(ctx, end-1, stream, h)
-		if errors.Is(err, errNotHere) && s.chainRow().NextSeq >= end {
+		if errors.Is(err, errNotHere) && s.ChainRow().NextSeq >= end {
 			return 0, 0, condition.ErrMoved // absorbed and unlinked meanwhile
 		}
 		if err != nil {

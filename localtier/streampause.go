@@ -176,7 +176,7 @@ func (s *shardLog) publishPaused(ctx context.Context, p *streamPause) error {
 // lastUnpublished returns the segment of the last unpublished row that p covers, or 0.
 func (s *shardLog) lastUnpublished(ctx context.Context, p *streamPause) (segment.ID, error) {
 	if !p.prefix && len(p.names) == 1 {
-		_, id, err := s.lastLocal(ctx, p.names[0], s.chainRow().NextSeq)
+		_, id, err := s.LastLocal(ctx, p.names[0], s.ChainRow().NextSeq)
 		return id, err
 	}
 	ends, err := s.streamEnds(ctx, 0)

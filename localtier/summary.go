@@ -18,7 +18,7 @@ type slotSummary struct {
 // slotSummaries lets each slot describe the rows of its predecessor. It is safe for concurrent use.
 type slotSummaries struct {
 	*shardenv.Env
-	shard    interface{ chainRow() catalog.ChainRow }
+	shard    interface{ ChainRow() catalog.ChainRow }
 	lastSent atomic.Pointer[slotSummary]
 }
 
@@ -30,7 +30,7 @@ func (s *slotSummaries) sent(id segment.UUID, footer *segment.Footer) {
 // metadata is a slot's object metadata.
 func (s *slotSummaries) metadata(ctx context.Context, p parcel) map[string]string {
 	meta, prev := p.meta.Map(), p.bundle.Identity().Prev
-	if p.id <= s.shard.chainRow().Condemned {
+	if p.id <= s.shard.ChainRow().Condemned {
 		return meta // no rebuild needs the predecessor, whose streams may have been purged
 	}
 	last := s.lastSent.Load()

@@ -38,7 +38,7 @@ func (s *shardLog) offerSyncing(seg wal.SealedSegment, ticket wal.Ticket) {
 
 // isNext reports whether an offered segment is the next one to publish.
 func (s *shardLog) isNext(seg *syncingSegment) bool {
-	row := s.chainRow()
+	row := s.ChainRow()
 	return row.LastUUID == seg.Prev && row.NextSeq == seg.Base
 }
 

@@ -112,7 +112,7 @@ func TestASlotIsPreparedDuringTheFsyncAndVisibleAfterIt(t *testing.T) {
 				s := w.shards[0]
 				_, err = w.Append(t.Context(), "s", []segment.Row{{}}, AckShared) // the first upload reads the chain's row
 				noError(t, err)
-				key := segment.SlotKey(s.chain, s.chainRow().AbsorbedEnd)
+				key := segment.SlotKey(s.chain, s.ChainRow().AbsorbedEnd)
 				expect := func(when string, visible bool, staged int) {
 					t.Helper()
 					time.Sleep(100 * sealing.DirectoryWindow)

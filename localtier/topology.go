@@ -18,9 +18,8 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// The end of an epoch (03 §3, topology change): its writers refuse rows, publish what
-// they have and let go; then the command closes each chain, which nobody appends to
-// again.
+// At the end of an epoch, its writers refuse appends, publish their rows and release their chains.
+// The command then closes each chain, and nothing is appended to it again.
 
 // CloseChain ends a chain: takes it over, absorbs all that stands, fences it with the
 // closed flag and absorbs that. A chain that is closed already is returned as it is, so it
@@ -172,11 +171,11 @@ func (s *shardLog) letEpochGo(ctx context.Context) {
 		if left, _ := s.unpublished(); err == nil && left == 0 {
 			break
 		}
-		if ctx.Err() != nil || s.stoppedBy() != nil {
+		if ctx.Err() != nil || s.StoppedBy() != nil {
 			return
 		}
 		if err != nil {
-			s.note("publish the end of the epoch", err)
+			s.NoteFailure("publish the end of the epoch", err)
 		}
 		if !pause(ctx, backoff(s.cfg, tries, err)) {
 			return

@@ -28,7 +28,7 @@ func (s *shardLog) judge(ctx context.Context, seg wal.SealedSegment, at segment.
 	if err := s.lookAgain(ctx); err != nil {
 		return err
 	}
-	row := s.chainRow()
+	row := s.ChainRow()
 	if row.AbsorbedEnd != at {
 		return errAgain
 	}

@@ -35,7 +35,7 @@ func (r *retryChecker) admitEntry(stream, name string) error {
 // awaitWindow waits until the shard can tell whether a producer's append is a retry.
 func (r *retryChecker) awaitWindow(ctx context.Context, producer string) error {
 	for {
-		if err := r.shard.refusal(); err != nil {
+		if err := r.shard.Refusal(); err != nil {
 			return err
 		}
 		if ready := r.window.Ready(producer) == nil; ready {

@@ -33,7 +33,7 @@ func TestChecksSurviveAWrapper(t *testing.T) {
 	}
 
 	s := a.shard(0)
-	finder := originals.NewFinder(s.newEnv(), withoutLocalRows{shardView{s}}, s.producers)
+	finder := originals.NewFinder(s.newEnv(), withoutLocalRows{s}, s.producers)
 	retry := producers.Attempt{Stream: "s", Rows: []segment.Row{{Payload: []byte("other")}}}
 	if same, err := finder.SameRows(ctx, retry, 1, segment.Producer{First: 1, Last: 1}); same || err != nil {
 		t.Errorf("a retry with other rows counts as equal: %t (%v)", same, err)

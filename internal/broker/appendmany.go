@@ -46,13 +46,16 @@ func (s *Session) AppendMany(ctx context.Context, appends []Append) ([]AppendRes
 	results, own := make([]AppendResult, len(appends)), namespace.ForPrefixes(r.Streams)
 	var allowed []Append
 	for i, a := range appends {
-		if results[i].Err = s.CheckStream(r, access.Append, a.Stream); results[i].Err == nil {
-			results[i].Err = s.checkAttributes(ctx, &a)
+		if err := s.CheckStream(r, access.Append, a.Stream); err != nil {
+			results[i].Err = err
+			continue
 		}
-		if results[i].Err == nil {
-			a.namespace = own
-			allowed = append(allowed, a)
+		if err := s.checkAttributes(ctx, &a); err != nil {
+			results[i].Err = err
+			continue
 		}
+		a.namespace = own
+		allowed = append(allowed, a)
 	}
 	done, err := s.appendAllowed(ctx, allowed)
 	if err != nil {

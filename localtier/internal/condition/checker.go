@@ -21,8 +21,8 @@ var (
 // Shard is what a Checker needs from its shard. It is called with and without the append lock.
 type Shard interface {
 	ChainRow() catalog.ChainRow
-	// LocalSpan returns the seqs of the durable rows on the disk, from first to before next.
-	LocalSpan() (first, next segment.Seq)
+	// DurableSpan returns the seqs of the durable rows on the disk, from first to before next.
+	DurableSpan() (first, next segment.Seq)
 	// LastLocal returns a stream's last durable row and its segment, or 0 if it is before from. It
 	// fails with ErrMoved if a segment was published and removed meanwhile.
 	LastLocal(ctx context.Context, stream string, from segment.Seq) (segment.Seq, segment.ID, error)

@@ -41,7 +41,7 @@ func (c *Checker) endsLocallyAt(ctx context.Context, stream string, want segment
 	if want.Seq == 0 || !inThisEpoch || !inThisTerm || want.Seq < segment.Seq(c.undeletedFrom.Load()) {
 		return false
 	}
-	first, through := c.shard.LocalSpan()
+	first, through := c.shard.DurableSpan()
 	if want.Seq < first {
 		return false
 	}
@@ -68,7 +68,7 @@ func (c *Checker) readTip(ctx context.Context, stream string, want segment.Token
 	if len(plan.Refs) > 0 {
 		tip.since = plan.Refs[0].Epoch
 	}
-	_, tip.through = c.shard.LocalSpan()
+	_, tip.through = c.shard.DurableSpan()
 	seq, id, err := c.shard.LastLocal(ctx, stream, absorbed)
 	if err != nil {
 		return err

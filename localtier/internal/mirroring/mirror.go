@@ -19,8 +19,8 @@ type Shard interface {
 	ChainRow() catalog.ChainRow
 	// StoppedBy returns why the shard has stopped, or nil.
 	StoppedBy() error
-	// Stop ends the shard's service and records why.
-	Stop(ctx context.Context, why error)
+	// StopAndRecord ends the shard's service and records why.
+	StopAndRecord(ctx context.Context, why error)
 	// RereadChain compares the shard with the catalog. fatal means that a retry cannot help.
 	RereadChain(ctx context.Context) (fatal bool, _ error)
 	// SegmentOf returns a segment whose upload publishes a row, or 0 if the row is published.

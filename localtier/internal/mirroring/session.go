@@ -69,7 +69,7 @@ func (m *Sender) enterSession(ctx context.Context, shards []*Mirror) error {
 		} else {
 			s.change(func() { s.sent = mirrorEnd{} })
 			if fatal, err := s.shard.RereadChain(bound); fatal {
-				s.shard.Stop(ctx, err)
+				s.shard.StopAndRecord(ctx, err)
 			} else if err != nil {
 				return err
 			}
@@ -146,7 +146,7 @@ func (m *Sender) witnessTimeline(ctx context.Context, shards []*Mirror) error {
 func stopAllIfStale(ctx context.Context, shards []*Mirror, err error) {
 	for _, s := range shards {
 		if witness.IsStale(err) && s.shard.StoppedBy() == nil {
-			s.shard.Stop(ctx, err)
+			s.shard.StopAndRecord(ctx, err)
 		}
 	}
 }
