@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -22,6 +21,7 @@ import (
 	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/memstore"
+	"github.com/strandline/strandline/internal/selftest/livecopy"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -388,7 +388,7 @@ func TestAutoMovesNothing(t *testing.T) {
 	})
 	withStandby(t, "cloned disk", AckShared, func(f *fleet, a, b *fleetWriter) {
 		synctest.Wait()
-		noError(f.T, os.CopyFS(filepath.Join(f.root, "clone"), os.DirFS(a.dir)))
+		noError(f.T, livecopy.Dir(filepath.Join(f.root, "clone"), a.dir))
 		f.after(2*fleetLease, "[0 0]", b, f.start("clone"))
 	})
 	t.Run("flapping member", func(t *testing.T) {

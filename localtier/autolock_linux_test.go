@@ -1,9 +1,10 @@
 package localtier
 
 import (
-	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/strandline/strandline/internal/selftest/livecopy"
 )
 
 func TestAutoRestartAtNewAddress(t *testing.T) {
@@ -14,7 +15,7 @@ func TestAutoRestartAtNewAddress(t *testing.T) {
 		f.expectRows(1, 0, again, b)
 	})
 	withStandby(t, "a copy does not", AckLocal, func(f *fleet, a, _ *fleetWriter) {
-		noError(f.T, os.CopyFS(filepath.Join(f.root, "copy"), os.DirFS(a.dir)))
+		noError(f.T, livecopy.Dir(filepath.Join(f.root, "copy"), a.dir))
 		f.after(0, "[0]", f.start("copy"))
 	})
 }

@@ -3,11 +3,11 @@ package localtier
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/selftest/livecopy"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -64,7 +64,7 @@ func TestCopyOfARunningDirectory(t *testing.T) {
 			w := newWorld(t, 1)
 			a := w.open("a", unsent)
 			w.mustAppend(a, "s", AckLocal, "one", "two")
-			if err := os.CopyFS(filepath.Join(w.root, "b"), os.DirFS(filepath.Join(w.root, "a"))); err != nil {
+			if err := livecopy.Dir(filepath.Join(w.root, "b"), filepath.Join(w.root, "a")); err != nil {
 				t.Fatal(err)
 			}
 			w.mustAppend(a, "s", AckLocal, "three")

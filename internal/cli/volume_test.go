@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/strandline/strandline/internal/selftest/livecopy"
 	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/internal/server/volumes"
 )
@@ -129,7 +130,7 @@ func TestVolumeAcrossAReshardAndARebuild(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(disk, old)); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.CopyFS(filepath.Join(disk, old), os.DirFS(filepath.Join(crashed, old))); err != nil {
+	if err := livecopy.Dir(filepath.Join(disk, old), filepath.Join(crashed, old)); err != nil {
 		t.Fatal(err)
 	}
 	w.end(t)
