@@ -18,6 +18,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/strandline/strandline/internal/harness/testport"
 )
 
 // marker stands wherever a secret may stand, and must come out nowhere.
@@ -167,6 +169,7 @@ func TestEnvironmentShowsNoSecrets(t *testing.T) {
 		t.Skip("runs every command with every flag")
 	}
 	t.Chdir(t.TempDir())
+	t.Setenv("STRANDLINE_HTTP", testport.Address(t)) // otherwise append would reach a server on the default port
 	for flag, values := range spellings {
 		t.Run(flag, func(t *testing.T) {
 			for _, value := range values {
