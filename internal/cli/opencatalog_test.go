@@ -89,7 +89,7 @@ func TestPostgresProcesses(t *testing.T) {
 			t.Fatalf("append: %v\n%s", err, out)
 		}
 	}
-	for end := time.Now().Add(30 * time.Second); !settled(t, run("status", "--json")); {
+	for end := time.Now().Add(30 * time.Second); !settled(t, run("status", "--json")); time.Sleep(500 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("the auditor settles nothing\n%s", a.log)
 		}

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/internal/node"
-	"github.com/strandline/strandline/internal/server"
 	"github.com/strandline/strandline/localtier/wal"
 )
 
@@ -76,7 +76,7 @@ func TestPoisonedWriterIsNotReady(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := &ownerFlags{listen: listenFlags{http: "127.0.0.1:0", shutdown: server.DrainTime}, backend: backendFlags{dir: t.TempDir()}}
+	o := &ownerFlags{listen: listenFlags{http: "127.0.0.1:0", shutdown: time.Second}, backend: backendFlags{dir: t.TempDir()}}
 	o.otlp.attribute, o.otlp.stream = "service.name", "logs"
 	o.writer.WAL.FS = fs
 	tr, err := o.backend.open(ctx, &app{}, node.ModeCreate)
@@ -94,7 +94,7 @@ func TestPoisonedWriterIsNotReady(t *testing.T) {
 	url := strings.Fields(<-a.out.(*signalling).wrote)[2]
 	wantReady(t, url, http.StatusOK, "ready")
 	fs.breaks.Store(true)
-	if r := cli(t, "row\n", "append", "s", "--server", url); r.code == exitOK || !fs.hit.Load() {
+	if r := cli(t, "row\n", "append", "s", "--server", url, "--retry-for", "1s"); r.code == exitOK || !fs.hit.Load() {
 		t.Errorf("acknowledged after a failed fdatasync: %+v", r)
 	}
 	wantReady(t, url, http.StatusServiceUnavailable, "poison")

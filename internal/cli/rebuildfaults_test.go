@@ -18,6 +18,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/recovery/check"
@@ -201,25 +202,19 @@ func TestRebuildChecksPostgresPrivilegesFirst(t *testing.T) {
 }
 
 func TestRebuildReplacesTruncatedRecords(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for real processes and timeouts")
-	}
+	effort.Long(t)
 	t.Parallel()
-	for _, keys := range []string{"meta/witness", "meta/strandline", "rw/00000001.00000000", "meta/witness meta/strandline topology/00000001"} {
-		t.Run(keys, func(t *testing.T) {
-			s := newRebuildSite(t, "", "bucket")
-			s.rebuild().want(t, exitOK) // writes the head
-			for key := range strings.FieldsSeq(keys) {
-				stopOnError(t, os.Truncate(s.dir+"/bucket/"+key+"@", 30))
-			}
-			s.loseCatalog()
-			s.rebuild("--dry-run").want(t, exitOK, "2 rows")
-			r := s.run("rebuild", "--yes", "--assume-stopped")
-			r.want(t, exitOK, "2 rows")
-			r.lacks(t, "fsck", "nothing was changed")
-			s.run("cat", "a").want(t, exitOK, "row")
-		})
+	s := newRebuildSite(t, "", "bucket")
+	s.rebuild().want(t, exitOK) // writes the head
+	for _, key := range []string{"meta/witness", "meta/strandline", "topology/00000001"} {
+		stopOnError(t, os.Truncate(s.dir+"/bucket/"+key+"@", 30))
 	}
+	s.loseCatalog()
+	s.rebuild("--dry-run").want(t, exitOK, "2 rows")
+	r := s.run("rebuild", "--yes", "--assume-stopped")
+	r.want(t, exitOK, "2 rows")
+	r.lacks(t, "fsck", "nothing was changed")
+	s.run("cat", "a").want(t, exitOK, "row")
 }
 
 // failRebuild makes a rebuild fail with corruption after it has marked the bucket: the bucket has

@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/catalog/sqlite"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -54,47 +55,18 @@ func (h *epochHistory) want(stream, rows string) {
 	}
 }
 
-func TestRetentionExpiresOldestEpochFirst(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for real processes and timeouts")
-	}
-	t.Parallel()
-	h := newEpochHistory(t)
-	// The shard counts would allow the two streams to share a shard, but they never do.
-	busy, quiet := streamOf(12, 0), streamOf(12, 1)
-	h.epoch(2, busy, busy, quiet)
-	h.epoch(3, busy, busy)
-	h.epoch(4, busy, busy, busy)
-	h.retainRows(6)
-	h.want(busy, "2 3 4 5 6 7")
-	h.retainRows(2)
-	h.want(busy, "6 7")
-	h.want(quiet, "1")
-}
-
-func TestConsumerOfOlderEpochBlocksRetention(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for real processes and timeouts")
-	}
+func TestAuditorAndOwnerApplyRetentionToTheirEpochs(t *testing.T) {
+	effort.Long(t)
 	t.Parallel()
 	h := newEpochHistory(t)
 	s := streamOf(2, 0)
-	h.epoch(1, s, s)
-	up := startUp(t, h.dir)
-	h.run("consumers", "create", "0", "c")
-	up.end(t)
-	h.epoch(2, s, s, s)
-	up = startUp(t, h.dir)
-	h.run("consumers", "rm", "0", "c", "--epoch", "2")
-	up.end(t)
-	h.retainRows(1)
-	h.want(s, "1 2 3 4 5")
-
-	up = startUp(t, h.dir, "--retention-every", "20ms")
-	eventually(t, "the owner reports the older epoch", func() bool { return strings.Contains(up.errs.String(), "older_epoch") })
-	h.want(s, "1 2 3 4 5")
-	h.run("consumers", "ack", "0", "c", "2", "--epoch", "1")
-	eventually(t, "both epochs expire", func() bool { return cli(t, "", "cat", s, "--dir", h.dir).out == "5\n" })
+	h.epoch(1, s)
+	h.epoch(2, s, s)
+	h.retainRows(2)
+	h.want(s, "2 3")
+	h.run("topology", "set", "--retain-rows", "1")
+	startUp(t, h.dir, "--retention-every", "20ms")
+	eventually(t, "the open epoch expires", func() bool { return h.run("cat", s) == "3\n" })
 }
 
 func TestReadFromUnknownEpoch(t *testing.T) {

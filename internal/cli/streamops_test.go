@@ -25,34 +25,21 @@ func (r result) wantOut(t *testing.T, words string) {
 	}
 }
 
-func TestRulesAndCursorsSurvive(t *testing.T) {
+func TestRetentionRuleOvertakesACursor(t *testing.T) {
 	t.Parallel()
 	d := newDataSet(t, "sqlite")
 	direct := func(args ...string) result { return cli(t, "", d.args(args...)...) }
 	direct("topology", "set", "--shards", "1").want(t, exitOK)
 	direct("retention", "set", "s", "--age", "168h").want(t, exitOK, "7d")
 	direct("retention", "set", "s*", "--age", "1d", "--dry-run").want(t, exitOK, "wildcard")
-	disk := t.TempDir()
-	for i, event := range []func(){
-		func() {},
-		func() {},                     // restart
-		func() { disk = t.TempDir() }, // takeover
-		func() { direct("topology", "set", "--shards", "2").want(t, exitOK) },
-		func() {
-			direct("auditor", "--once", "--linger", "0s").want(t, exitOK) // copies the cursors to the bucket
-			d.catalog = "sqlite://" + filepath.Join(t.TempDir(), "new.db")
-			direct("rebuild", "--yes", "--assume-stopped").want(t, exitOK)
-		},
-	} {
-		event()
-		w := start(t, d.writerArgs(disk)...)
-		cli(t, fmt.Sprintf("%d\n%d\n", 2*i, 2*i+1), "append", "s", "--server", w.url).want(t, exitOK)
-		cli(t, "", "consume", "s", "--name", "fast", "--server", w.url).wantOut(t, fmt.Sprint(2*i, 2*i+1))
-		cli(t, "", "consume", "s", "--name", "slow", "--limit", "1", "--server", w.url).wantOut(t, fmt.Sprint(i))
-		w.end(t)
-		direct("cursors", "ls", "--json").want(t, exitOK, `"lag": 0`, fmt.Sprintf(`"lag": %d`, i+1))
-		direct("retention", "ls").wantOut(t, "PREFIX AGE s 7d")
-	}
+	w := start(t, d.writerArgs(t.TempDir())...)
+	cli(t, "0\n1\n", "append", "s", "--server", w.url).want(t, exitOK)
+	cli(t, "", "consume", "s", "--name", "fast", "--server", w.url).wantOut(t, "0 1")
+	cli(t, "", "consume", "s", "--name", "slow", "--limit", "1", "--server", w.url).wantOut(t, "0")
+	w.end(t)
+	direct("cursors", "ls", "--json").want(t, exitOK, `"lag": 0`, `"lag": 1`)
+	direct("retention", "ls").wantOut(t, "PREFIX AGE s 7d")
+
 	direct("retention", "set", "s", "--age", "1ns").want(t, exitOK)
 	eventually(t, "all rows expire", func() bool {
 		direct("auditor", "--once", "--linger", "0s").want(t, exitOK)

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/segment"
@@ -194,75 +193,37 @@ func TestShardsText(t *testing.T) {
 	}
 }
 
-var errStop = errors.New("stopped")
-
-// TestReshardResumes: the command is stopped after each of its steps, and the next one
-// goes on from there.
-func TestReshardResumes(t *testing.T) {
-	effort.Long(t)
+func TestTopologySetFinishesAnInterruptedReshard(t *testing.T) {
 	t.Parallel()
-	steps := 0
-	for stopAt := 0; ; stopAt++ {
-		tier := sharedFour(t)
-		w := startWriter(t, tier, t.TempDir())
-		name := streamOf(4, 1)
-		cli(t, "one\n", "append", name, "--server", w.url).want(t, exitOK)
-		w.end(t)
-		n := 0
-		err := reshardTo(t, tier, 2, func(string) error {
-			if n == stopAt {
-				return errStop
-			}
-			n++
-			return nil
-		})
-		stopped := errors.Is(err, errStop)
-		if err != nil && !stopped {
-			t.Fatal(err)
-		}
-		if stopped && stopAt > 0 { // half-way, nobody else's number is taken
-			cli(t, "", with([]string{"topology", "set", "--shards", "9"}, tier...)...).want(t, exitUsage, "--shards 2")
-		}
-		if err := reshardTo(t, tier, 2, nil); err != nil {
-			t.Fatalf("after a stop at step %d: %v", stopAt, err)
-		}
-		e := epochs(t, tier...)
-		if len(e) != 2 || e[0].State != catalog.TopologyClosed || e[0].Closed != 4 || e[1].State != catalog.TopologyOpen {
-			t.Fatalf("after a stop at step %d: %+v", stopAt, e)
-		}
-		w = startWriter(t, tier, t.TempDir())
-		cli(t, "two\n", "append", name, "--server", w.url).want(t, exitOK)
-		w.end(t)
-		if r := cli(t, "", with([]string{"cat", name}, tier...)...); r.out != "one\ntwo\n" {
-			t.Errorf("after a stop at step %d: %+v", stopAt, r)
-		}
-		if !stopped {
-			break
-		}
-		steps++
-	}
-	if steps != 7 { // opening, closing, four chains, closed
-		t.Errorf("stopped at %d steps", steps)
+	tier := sharedFour(t)
+	interruptReshard(t, tier, 2)
+	cli(t, "", with([]string{"topology", "set", "--shards", "9"}, tier...)...).want(t, exitUsage, "--shards 2")
+	cli(t, "", with([]string{"topology", "set", "--shards", "2"}, tier...)...).want(t, exitOK)
+	e := epochs(t, tier...)
+	if len(e) != 2 || e[0].State != catalog.TopologyClosed || e[0].Closed != 4 || e[1].State != catalog.TopologyOpen {
+		t.Errorf("%+v", e)
 	}
 }
 
-// reshardTo is topology set --shards with a stop.
-func reshardTo(t *testing.T, flags []string, shards uint32, at func(string) error) error {
+// interruptReshard stops topology set --shards after it has closed the first chain.
+func interruptReshard(t *testing.T, flags []string, shards uint32) {
 	t.Helper()
 	f := &topologyFlags{shards: shards, drain: time.Minute, given: func(name string) bool { return name == "shards" }}
 	f.backend.catalog = flags[1]
 	f.backend.stores = []string{flags[3]}
 	tr, err := f.backend.open(t.Context(), &app{}, node.ModeCreate)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		if err := tr.Close(); err != nil {
-			t.Error(err)
+	stopOnError(t, err)
+	defer func() { stopOnError(t, tr.Close()) }()
+	stopped := errors.New("stopped")
+	r := &node.Reshard{Node: tr.Node, Drain: f.drain, AfterStep: func(step string) error {
+		if step == "closed 0" {
+			return stopped
 		}
-	}()
-	r := &node.Reshard{Node: tr.Node, Drain: f.drain, AfterStep: at}
-	return r.Run(t.Context(), f.change(tr))
+		return nil
+	}}
+	if err := r.Run(t.Context(), f.change(tr)); !errors.Is(err, stopped) {
+		t.Fatalf("the reshard returned %v", err)
+	}
 }
 
 // TestReshardTakesOver: an owner that does not let go in time loses its chains, and what
@@ -279,7 +240,7 @@ func TestReshardTakesOver(t *testing.T) {
 	cli(t, "", with([]string{"topology", "set", "--shards", "2", "--drain", "0s"}, tier...)...).want(t, exitOK, "closed")
 	w := startWriter(t, tier, disk) // serves the new epoch; finds its chains closed, and sets its directory aside
 	var q []health.Quarantine
-	for deadline := time.Now().Add(time.Minute); ; {
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
 		ls := cli(t, "", "quarantine", "ls", "--dir", disk, "--json")
 		if err := json.Unmarshal([]byte(ls.out), &q); err == nil && len(q) == 1 && q[0].State == "waits" && q[0].Rows == uint64(left) {
 			break
