@@ -148,9 +148,7 @@ func TestRunWhoseRowsAreAllTrimmed(t *testing.T) {
 // TestSweepRewrites fails every call of each policy once, in every form. Each time
 // another settler converges, and the cleanup finds nothing lost and nothing unwatched.
 func TestSweepRewrites(t *testing.T) {
-	if testing.Short() {
-		t.Skip("fails every call in every form")
-	}
+	effort.Sweep(t)
 	for _, sc := range scenes() {
 		t.Run(sc.name, func(t *testing.T) {
 			sweep(t, []form{notApplied, answerLost, crash, crashAfter}, func(t *testing.T, w *world) {

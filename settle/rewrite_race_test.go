@@ -14,7 +14,7 @@ import (
 // rewrite. Nothing dead comes back, nothing live is lost, what nothing names is
 // watched, and the marker ends.
 func TestK7TrimsAgainstRewrites(t *testing.T) {
-	effort.Long(t)
+	effort.Sweep(t)
 	trims := map[string]func(x *tier){
 		"trim into it":                func(x *tier) { x.trim("s", x.rows["s"][len(x.rows["s"])-3].Seq) },
 		"rm":                          func(x *tier) { x.remove("s") },

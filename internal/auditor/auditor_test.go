@@ -450,9 +450,7 @@ func TestNewRefusesMissingDeps(t *testing.T) {
 }
 
 func TestSweepWholeAuditorEveryCallFails(t *testing.T) {
-	if testing.Short() {
-		t.Skip("two hundred tiers")
-	}
+	effort.Sweep(t)
 	audittest.SweepMixed(t, audittest.AllForms(), func(t *testing.T, f *audittest.Faults) {
 		x := newTier(t)
 		x.Slot(audittest.Write{Stream: "s", Rows: 20, Size: 400}, audittest.Write{Stream: "t", Rows: 1, Size: 8})

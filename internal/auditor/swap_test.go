@@ -138,7 +138,7 @@ func count(calls []string, name string) (n int) {
 // TestK7TeardownDuringEachStepOfEachRewrite: every stream is deleted, and torn down by
 // another auditor, during each call of the auditor that rewrites. No byte is left.
 func TestK7TeardownDuringEachStepOfEachRewrite(t *testing.T) {
-	effort.Long(t)
+	effort.Sweep(t)
 	for _, s := range scenes() {
 		t.Run(string(s.duty), func(t *testing.T) {
 			for at := 1; ; at++ {

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
@@ -127,7 +128,7 @@ func (h *history) check(t *testing.T, r *recorder, about string) {
 // once, and what a replay has shown stays.
 func TestPowerCutsAtRandomMoments(t *testing.T) {
 	seeds := 250
-	if testing.Short() {
+	if !effort.Exhaustive() {
 		seeds = 40
 	}
 	for seed := range seeds {

@@ -37,12 +37,8 @@ type history struct {
 }
 
 func TestEachRowIsExportedOnceOrReported(t *testing.T) {
-	effort.Long(t)
-	seeds := uint64(12)
-	if !effort.Exhaustive() {
-		seeds = 4
-	}
-	for seed := range seeds {
+	effort.Large(t)
+	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			onBothSources(t, 2, func(s *site) {
 				h := &history{site: s, random: rand.New(rand.NewPCG(seed, 0)), careful: seed%4 == 0}

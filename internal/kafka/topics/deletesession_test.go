@@ -38,7 +38,7 @@ func (x *topicSite) needsRebuild() bool {
 }
 
 func TestDeletesSurviveAFailoverAtEachCall(t *testing.T) {
-	effort.Long(t)
+	effort.Sweep(t)
 	for _, c := range []struct {
 		name    string
 		purges  int

@@ -24,7 +24,7 @@ import (
 )
 
 func TestRandomHistories(t *testing.T) {
-	effort.Long(t)
+	effort.Large(t)
 	names := []string{"a", "b", "big", "big" + strings.Repeat("é", 90)}
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
