@@ -116,9 +116,8 @@ race-short: NO_RACE_TESTS := $(NO_RACE_TESTS)$(subst $() ,,$(LARGE_TESTS:%=|^Tes
 race-short: ## the quick tests of the packages that share state, with the race detector
 	$(RACE) -p $$((($(JOBS) + 1) / 2)) -short $(RACE_SHORT_PKGS)
 
-# Lint compiles and analyses all dependencies of a module, so CI leaves out the modules whose tests it does not run.
-lint: ## gofumpt, and golangci-lint with vet and staticcheck on MODULES (default: the main module and tools/kafkaclients)
-	./tools/lint/run $(or $(MODULES),. tools/kafkaclients)
+lint: ## gofumpt and golangci-lint, including vet and staticcheck, on the modules that changed since SINCE (default: the newest release)
+	./tools/lint/run $(or $(SINCE),$(NEWEST))
 
 vulncheck: ## check for known vulnerabilities with govulncheck
 	@mkdir -p .cache
