@@ -76,7 +76,8 @@ func checkPlaceholders(r *sdk.EraseRequest) error {
 
 // isPlaceholder leaves the empty text to the matcher. It respects case, because Null and Nan are also names.
 func isPlaceholder(value string) bool {
-	switch strings.Trim(value, "<>()[]") {
+	isBracket := func(r rune) bool { return r == '<' || r == '>' || r == '(' || r == ')' || r == '[' || r == ']' }
+	switch strings.TrimFunc(value, isBracket) { // Trim would build a set for each value
 	case "NULL", "null", "nil", "None", "none", "undefined", "NaN", "nan", "NA", "N/A", "n/a", "#N/A", "#REF!", "#VALUE!", `\N`:
 		return true
 	}

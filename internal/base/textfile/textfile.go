@@ -10,15 +10,20 @@ import (
 // Normalize turns CR and CRLF into LF. It also drops a UTF-8 byte order mark at the start of any
 // line, because concatenated files have several.
 func Normalize(text string) string {
-	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)
+	text = strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\r", "\n")
+	if !strings.Contains(text, "\ufeff") { // a long list is not copied
+		return text
+	}
 	return strings.ReplaceAll("\n"+text, "\n\ufeff", "\n")[1:]
 }
 
 // Decode returns the text of a configuration file, after NewReader and Normalize. With an error,
 // which names the line, it returns as much as it could read.
 func Decode(data []byte) (string, error) {
-	decoded, err := io.ReadAll(NewReader(bytes.NewReader(data)))
-	text := Normalize(string(decoded))
+	var decoded strings.Builder
+	decoded.Grow(len(data))
+	_, err := io.Copy(&decoded, NewReader(bytes.NewReader(data)))
+	text := Normalize(decoded.String())
 	if err != nil {
 		return text, fmt.Errorf("line %d: %w", strings.Count(text, "\n")+1, err)
 	}
