@@ -131,7 +131,7 @@ func (s *criteriaSize) add(name string, index, bytes int) error {
 func (c Criteria) MemoryBytes() int64 {
 	const (
 		fixedBytes = 1 << 20
-		// A value has an entry, a share of a filter, and a byte in each clone.
+		// A value has an entry, which sorting copies once, a share of the filters, and a byte in each clone.
 		valueBytes = 48
 		// Decomposing accents makes a text longer.
 		textFactor = 2
@@ -228,10 +228,14 @@ func (m *Matcher) SetDecoders(newDecoder func() RecordDecoder) {
 
 // Test tests a stored row, which may be of a topic's partition.
 func (m *Matcher) Test(row *segment.Row, partition bool) Result {
-	m.findings.reset()
-	for _, c := range m.conditions {
-		c.reset()
+	if !m.search(row, partition) {
+		return Result{}
 	}
+	return m.takeResult(row)
+}
+
+// search returns false if the row is certainly NoMatch, as most are. Otherwise takeResult must follow.
+func (m *Matcher) search(row *segment.Row, partition bool) (hasResult bool) {
 	value := content{data: row.Payload, decode: m.decode}
 	needsRecord := m.texts != nil || len(m.criteria.Keys) > 0
 	isRecord := needsRecord && partition && m.record.Decode(row)
@@ -249,12 +253,21 @@ func (m *Matcher) Test(row *segment.Row, partition bool) Result {
 	if len(m.paths) > 0 {
 		m.fields.search(&value)
 	}
+	return slices.ContainsFunc(m.conditions, (*condition).hasNotes)
+}
+
+// takeResult also clears the notes for the next row.
+func (m *Matcher) takeResult(row *segment.Row) Result {
 	result := m.combine()
 	if result.Verdict == Matched && m.criteria.Combine == All && m.mayMixRecords(row.Payload) {
 		result = Result{Verdict: Uncertain, Reason: reasonOTLPBatch}
 	}
 	if result.Verdict != NoMatch {
 		result.Hits = m.findings.hitsOf(result.Verdict)
+	}
+	m.findings.reset()
+	for _, c := range m.conditions {
+		c.reset()
 	}
 	return result
 }
@@ -263,8 +276,8 @@ func (m *Matcher) searchKey(key []byte) {
 	if len(key) == 0 || len(m.criteria.Keys) == 0 {
 		return
 	}
-	for _, entry := range m.keys.candidates(key) {
-		if i := entry.index(); bytes.Equal(m.criteria.Keys[i], key) {
+	for i := range m.keys.candidates(key) {
+		if bytes.Equal(m.criteria.Keys[i], key) {
 			m.key.note(int32(len(m.criteria.Contains)+i), wholeValue)
 		}
 	}

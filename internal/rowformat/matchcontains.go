@@ -155,25 +155,19 @@ func (m *containsMatcher) searchValue(text []byte, at place, depth int) {
 		m.searchText(text, at)
 		return
 	}
-	// The tokens of valid JSON need no parser, and no recursion however deep it is.
 	at = inValue
-	for rest := text; len(rest) > 0; {
-		size := 1
-		switch c := rest[0]; {
-		case c == '"':
-			size = stringLen(rest)
-			token := unquote(rest[:size])
-			if isName := byteAt(rest, spaceEnd(rest, size)) == ':'; isName {
-				m.searchText(token, inFieldName)
-				at = placeOfValue(token)
-			} else {
-				m.searchValue(token, at, depth+1)
-			}
-		case c == '-' || isDigit(rune(c)) || c == 't' || c == 'f' || c == 'n':
-			size = valueEnd(rest, 0, 0)
-			m.searchText(rest[:size], inValue)
+	for start, end := range scalars(text) {
+		token := text[start:end]
+		switch {
+		case token[0] != '"':
+			m.searchText(token, inValue)
+		case byteAt(text, spaceEnd(text, end)) == ':':
+			name := unquote(token)
+			m.searchText(name, inFieldName)
+			at = placeOfValue(name)
+		default:
+			m.searchValue(unquote(token), at, depth+1)
 		}
-		rest = rest[size:]
 	}
 	m.searchText(text, acrossFields)
 }

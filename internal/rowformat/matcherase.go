@@ -12,7 +12,10 @@ func (m *Matcher) NewEraseMatch() erasesearch.Match {
 	clone := m.Clone()
 	var values, names []int
 	return func(row *segment.Row, partition bool) erasesearch.Verdict {
-		result := clone.Test(row, partition)
+		if !clone.search(row, partition) {
+			return erasesearch.Verdict{}
+		}
+		result := clone.takeResult(row)
 		if result.Verdict == NoMatch {
 			return erasesearch.Verdict{}
 		}

@@ -16,7 +16,7 @@ const maxSteps = 16
 // fieldMatcher is the part of a Matcher for Criteria.Where.
 type fieldMatcher struct {
 	searches []fieldSearch
-	shape    rowShape
+	shapes   rowShapes
 	object   []byte // a part of an OTLP record as JSON
 }
 
@@ -31,7 +31,7 @@ type fieldTest struct {
 	// offered waits until the object has proved to be valid.
 	offered []offeredMember
 	// reached has the first byte of each string, number or literal that the path names exactly.
-	// reachedIndirectly means that it also led to something else. Both are for rowShape.
+	// reachedIndirectly means that it also led to something else. Both are for rowShapes.
 	reached           []*byte
 	reachedIndirectly bool
 
@@ -41,10 +41,6 @@ type fieldTest struct {
 type offeredMember struct{ name, value []byte }
 
 func (m *fieldMatcher) search(c *content) {
-	for i := range m.searches {
-		t := m.searches[i].test
-		t.reached, t.reachedIndirectly = t.reached[:0], false
-	}
 	if m.searchJSON(trimBOM(c.data)) {
 		return
 	}
@@ -72,14 +68,14 @@ func (m *fieldMatcher) doubtAll(reason string) {
 
 // searchJSON reports whether text is JSON or empty.
 func (m *fieldMatcher) searchJSON(text []byte) bool {
-	for i := range m.searches {
-		t := m.searches[i].test
-		t.offered = t.offered[:0]
-	}
-	hasEscapes := hasBackslash(text)
-	if !hasEscapes && m.shape.search(text) {
+	if m.shapes.search(text) {
 		return true
 	}
+	for i := range m.searches {
+		t := m.searches[i].test
+		t.offered, t.reached, t.reachedIndirectly = t.offered[:0], t.reached[:0], false
+	}
+	hasEscapes := hasBackslash(text)
 	isObject := scanObject(text, m.searches)
 	text = text[spaceEnd(text, 0):]
 	if !isObject && !validJSON(text) {
@@ -99,7 +95,7 @@ func (m *fieldMatcher) searchJSON(text []byte) bool {
 		}
 	}
 	if isObject && !hasEscapes {
-		m.shape.learn(text, m.searches)
+		m.shapes.learn(text, m.searches)
 	}
 	return true
 }
@@ -169,17 +165,19 @@ func (t *fieldTest) searchAt(path string, value []byte) {
 	t.searchInside(path, value)
 }
 
-// compareChildren compares every name and value in an object or an array, without recursion.
+// searchScalar is searchAt for a string, number or literal that the path names exactly, and has named in an earlier row.
+func (t *fieldTest) searchScalar(value []byte) {
+	t.compare(value)
+	if value[0] == '"' {
+		t.searchInside("", value)
+	}
+}
+
+// compareChildren compares every name and value in an object or an array.
 func (t *fieldTest) compareChildren(value []byte) {
 	t.steps++
-	for at := 0; at < len(value); {
-		if c := value[at]; isSpace(c) || isOneOf(rune(c), "{}[],:") {
-			at++
-			continue
-		}
-		end := valueEnd(value, at, 0)
-		t.compare(value[at:end])
-		at = end
+	for start, end := range scalars(value) {
+		t.compare(value[start:end])
 	}
 	t.steps--
 }
@@ -200,7 +198,7 @@ func (t *fieldTest) searchInside(path string, value []byte) {
 			t.searchStepAway(path, inner)
 		}
 	case '"':
-		if !isOneOf(rune(value[spaceEnd(value, 1)]), `{[\`) {
+		if !mayHoldJSON(value) {
 			return
 		}
 		quoted := value[:stringLen(value)]
@@ -211,6 +209,12 @@ func (t *fieldTest) searchInside(path string, value []byte) {
 			t.searchStepAway(path, bytes.TrimSpace(text))
 		}
 	}
+}
+
+// mayHoldJSON takes text that starts with a string.
+func mayHoldJSON(quoted []byte) bool {
+	first := byteAt(quoted, spaceEnd(quoted, 1))
+	return first == '{' || first == '[' || first == '\\'
 }
 
 func (t *fieldTest) searchStepAway(path string, value []byte) {
@@ -252,10 +256,12 @@ func (t *fieldTest) noteSeen() {
 	}
 }
 
+// maxZeros is the most that appendDecimal writes without an exponent.
+const maxZeros = 20
+
 // appendDecimal appends one spelling for all JSON numbers of equal value. A float would confuse IDs above 2^53.
 // For the usual integer that spelling is its own.
 func appendDecimal(dst, number []byte) []byte {
-	const maxZeros = 20
 	if len(number) <= maxZeros && !slices.ContainsFunc(number, func(c byte) bool { return c-'0' > 9 }) {
 		return append(dst, number...)
 	}

@@ -127,6 +127,8 @@ type condition struct {
 
 func (c *condition) reset() { c.best, c.doubt = notFound, "" }
 
+func (c *condition) hasNotes() bool { return c.best != notFound || c.doubt != "" }
+
 func (c *condition) note(value int32, found finding) {
 	f := c.findings
 	if f.byValue[value] == notFound {

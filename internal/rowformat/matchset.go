@@ -3,7 +3,6 @@ package rowformat
 import (
 	"bytes"
 	"cmp"
-	"math/bits"
 	"slices"
 	"strings"
 	"unicode"
@@ -12,38 +11,8 @@ import (
 	"github.com/strandline/strandline/internal/otlp/otlprow"
 )
 
-const (
-	// Up to fewTexts, a search for each is faster than one rolling hash.
-	fewTexts = 4
-
-	hashFactor = 0x9e3779b97f4a7c15
-)
-
-// bitFilter rules out most hashes that were not added. Each has two bits in one word.
-type bitFilter struct {
-	words []uint64
-	shift int
-}
-
-func newBitFilter(hashes int) bitFilter {
-	wordBits := max(bits.Len(uint(hashes))-1, 10)
-	return bitFilter{words: make([]uint64, 1<<wordBits), shift: 64 - wordBits}
-}
-
-func (f bitFilter) bitsOf(hash uint64) (word *uint64, mask uint64) {
-	hash *= hashFactor
-	return &f.words[hash>>(f.shift&63)], 1<<(hash>>32&63) | 1<<(hash>>26&63)
-}
-
-func (f bitFilter) add(hash uint64) {
-	word, mask := f.bitsOf(hash)
-	*word |= mask
-}
-
-func (f bitFilter) mayHave(hash uint64) bool {
-	word, mask := f.bitsOf(hash)
-	return *word&mask == mask
-}
+// Up to fewTexts, a search for each is faster than one rolling hash.
+const fewTexts = 4
 
 // textSet finds all occurrences of the values of Criteria.Contains in a loosened text. It is immutable.
 type textSet struct {
@@ -53,10 +22,12 @@ type textSet struct {
 
 	// entries are sorted by their heads, and then by their loosened texts.
 	entries []textEntry
+	buckets buckets // by head
 	// texts has the loosened texts that differ from their values.
 	texts             strings.Builder
 	shortest, longest int
 
+	anchor *textAnchor // nil if the texts share none
 	probes []textProbe // one per entry, if there are few
 	// filter has the hash of the first shortest bytes of each text.
 	filter  bitFilter
@@ -95,7 +66,8 @@ func newTextSet(values []string, keepsSpace bool, speller *speller) *textSet {
 	s := &textSet{values: values, keepsSpace: keepsSpace, speller: speller, entries: make([]textEntry, 0, len(values)), leaving: 1}
 	for i, value := range values {
 		if isOneValue([]byte(value)) { // most values of a long list need no copy
-			s.hasScalar = s.hasScalar || otlprow.MayBeScalar(value)
+			isAddress := strings.IndexByte(value, '@') >= 0
+			s.hasScalar = s.hasScalar || !isAddress && otlprow.MayBeScalar(value)
 			s.addEntry(textEntry{origin: int32(i)})
 			continue
 		}
@@ -107,6 +79,7 @@ func newTextSet(values []string, keepsSpace bool, speller *speller) *textSet {
 			}
 		}
 	}
+	s.anchor = newTextAnchor(len(s.entries), func(i int) string { return s.textOf(&s.entries[i]) })
 	s.indexHeads()
 	s.sortEntries()
 	if len(s.entries) <= fewTexts {
@@ -138,16 +111,24 @@ func headOf(hash uint64) uint32 { return uint32(hash * hashFactor >> 32) }
 
 // sortEntries also links the prefixes. A text has the head of each of its prefixes.
 func (s *textSet) sortEntries() {
-	slices.SortFunc(s.entries, func(a, b textEntry) int {
-		if a.head != b.head {
-			return cmp.Compare(a.head, b.head)
-		}
-		return strings.Compare(s.textOf(&a), s.textOf(&b))
-	})
+	s.entries, s.buckets = sortIntoBuckets(s.entries, func(e textEntry) uint32 { return e.head })
+	for i, end := range s.buckets.starts[1:] {
+		slices.SortFunc(s.entries[s.buckets.starts[i]:end], s.compareEntries)
+	}
 	for i := range s.entries {
 		e := &s.entries[i]
-		e.prefix = s.prefixFrom(int32(i-1), e.head, []byte(s.textOf(e)))
+		e.prefix = -1
+		if i > 0 && s.entries[i-1].head == e.head { // otherwise its text is not even loaded
+			e.prefix = s.prefixFrom(int32(i-1), e.head, []byte(s.textOf(e)))
+		}
 	}
+}
+
+func (s *textSet) compareEntries(a, b textEntry) int {
+	if a.head != b.head {
+		return cmp.Compare(a.head, b.head)
+	}
+	return strings.Compare(s.textOf(&a), s.textOf(&b))
 }
 
 func (s *textSet) add(e textEntry) {
@@ -264,7 +245,8 @@ func (s *textSet) nextHead(loose []byte, from int) int {
 
 // longestAt relies on the order: each text that starts loose also starts the last one that sorts at or before it.
 func (s *textSet) longestAt(loose []byte, head uint32) int32 {
-	after, _ := slices.BinarySearchFunc(s.entries, loose, func(e textEntry, loose []byte) int {
+	start, end := s.buckets.rangeOf(head)
+	after, _ := slices.BinarySearchFunc(s.entries[start:end], loose, func(e textEntry, loose []byte) int {
 		if e.head != head {
 			return cmp.Compare(e.head, head)
 		}
@@ -273,7 +255,7 @@ func (s *textSet) longestAt(loose []byte, head uint32) int32 {
 		}
 		return 1
 	})
-	return s.prefixFrom(int32(after-1), head, loose)
+	return s.prefixFrom(start+int32(after)-1, head, loose)
 }
 
 func (s *textSet) in(loose []byte) bool {
@@ -330,6 +312,9 @@ func (p *prefilter) mayHave(data []byte) bool {
 }
 
 func (p *prefilter) hasUnescaped(data []byte) bool {
+	if p.set.anchor != nil && p.set.anchor.excludes(data) {
+		return false
+	}
 	if p.set.probesExclude(data) {
 		return false
 	}

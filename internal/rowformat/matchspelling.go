@@ -271,22 +271,21 @@ const (
 const textControls = 1<<'\t' | 1<<'\n' | 1<<'\v' | 1<<'\f' | 1<<'\r' | 1<<'\x1b'
 
 func kindOf(data []byte) dataKind {
-	var all uint64
+	start := printablePrefix(data)
+	if start == len(data) {
+		return utf8Text
+	}
+	data = data[start:]
 	rest := data
-	for ; len(rest) >= 2*wordBytes; rest = rest[2*wordBytes:] {
-		a, b := binary.LittleEndian.Uint64(rest), binary.LittleEndian.Uint64(rest[wordBytes:])
-		all |= a | b
-		if (below(a, ' ')|below(b, ' '))&highBits != 0 && hasBinaryControl(rest[:2*wordBytes]) {
+	for ; len(rest) >= wordBytes; rest = rest[wordBytes:] {
+		if below(wordAt(rest, 0), ' ')&highBits != 0 && hasBinaryControl(rest[:wordBytes]) {
 			return binaryData
 		}
 	}
-	for _, c := range rest {
-		all |= uint64(c)
-		if isBinaryControl(c) {
-			return binaryData
-		}
-	}
-	if all&highBits != 0 && !utf8.Valid(data) {
+	switch {
+	case hasBinaryControl(rest):
+		return binaryData
+	case !utf8.Valid(data):
 		return otherText
 	}
 	return utf8Text

@@ -3,6 +3,7 @@ package rowformat
 import (
 	"bytes"
 	"hash/maphash"
+	"iter"
 	"slices"
 	"sync/atomic"
 	"unicode/utf8"
@@ -18,10 +19,15 @@ type indexEntry uint64
 
 func (e indexEntry) index() int { return int(e & (1<<indexBits - 1)) }
 
+func (e indexEntry) hash() uint64 { return uint64(e >> indexBits) }
+
+func (e indexEntry) highBits() uint32 { return uint32(e >> 32) }
+
 // valueIndex finds the values that may have a key. It stores no keys, so it takes a fifth of a map's memory.
 type valueIndex struct {
 	seed    maphash.Seed
 	entries []indexEntry
+	buckets buckets
 	filter  bitFilter
 }
 
@@ -29,28 +35,41 @@ func newValueIndex(values int) valueIndex {
 	return valueIndex{seed: maphash.MakeSeed(), entries: make([]indexEntry, 0, values), filter: newBitFilter(values)}
 }
 
-func (x *valueIndex) hashOf(key []byte) uint64 { return maphash.Bytes(x.seed, key) >> indexBits }
-
-func (x *valueIndex) add(key []byte, index int) {
-	hash := x.hashOf(key)
-	x.filter.add(hash)
-	x.entries = append(x.entries, indexEntry(hash<<indexBits|uint64(index)))
+func (x *valueIndex) entryOf(key []byte, index int) indexEntry {
+	return indexEntry(maphash.Bytes(x.seed, key)<<indexBits | uint64(index))
 }
 
-// sort must follow the last add.
-func (x *valueIndex) sort() { slices.Sort(x.entries) }
+func (x *valueIndex) add(key []byte, index int) { x.entries = append(x.entries, x.entryOf(key, index)) }
 
-func (x *valueIndex) candidates(key []byte) []indexEntry {
-	hash := x.hashOf(key)
-	if !x.filter.mayHave(hash) {
-		return nil
+// sort must follow the last add.
+func (x *valueIndex) sort() {
+	for _, e := range x.entries { // in a loop of its own, the cache misses overlap
+		x.filter.add(e.hash())
 	}
-	start, _ := slices.BinarySearch(x.entries, indexEntry(hash<<indexBits))
-	end := start
-	for end < len(x.entries) && uint64(x.entries[end]>>indexBits) == hash {
-		end++
+	x.entries, x.buckets = sortIntoBuckets(x.entries, indexEntry.highBits)
+}
+
+// candidates yields the indexes of the values.
+func (x *valueIndex) candidates(key []byte) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		wanted := x.entryOf(key, 0)
+		if !x.filter.mayHave(wanted.hash()) {
+			return
+		}
+		start, end := x.buckets.rangeOf(wanted.highBits())
+		for _, e := range x.entries[start:end] {
+			if e.hash() == wanted.hash() && !yield(e.index()) {
+				return
+			}
+		}
 	}
-	return x.entries[start:end]
+}
+
+func (x *valueIndex) mayHave(key []byte) bool {
+	for range x.candidates(key) {
+		return true
+	}
+	return false
 }
 
 // pathValues are the values of one path of Criteria.Where. Clones share them.
@@ -69,6 +88,10 @@ func newPathValues(path string, values []string, first int, speller *speller) *p
 	var text, key []byte
 	for i, value := range values {
 		text = append(text[:0], value...)
+		if isOwnKey(text) {
+			p.add(text, i)
+			continue
+		}
 		key = p.appendKey(key[:0], text)
 		p.add(key, i)
 		if isNumber(text) && !bytes.Equal(key, text) { // a longer text has it as it is written
@@ -100,6 +123,17 @@ func textOfQuoted(value []byte) []byte {
 }
 
 func isNumber(text []byte) bool { return numberEnd(text, 0) == len(text) }
+
+// isOwnKey accepts the usual ID or address, for which appendKey appends the text itself.
+func isOwnKey(text []byte) bool {
+	if len(text) == 0 {
+		return false
+	}
+	if digitsEnd(text, 0) == len(text) {
+		return len(text) <= maxZeros
+	}
+	return isOneValue(text) && !isNumber(text)
+}
 
 // appendKey appends what all spellings of a text or a number have in common, including the uncertain ones.
 func (p *pathValues) appendKey(dst, text []byte) []byte {
@@ -133,6 +167,9 @@ func (t *fieldTest) compare(field []byte) {
 	} else if field[0] == 'n' {
 		return
 	}
+	if isOwnKey(text) && !t.index.mayHave(text) {
+		return
+	}
 	t.compareText(text, isString)
 	if isString && len(t.lengths) > 0 && len(t.fieldKey) > t.lengths[0] && !isOneValue(t.fieldKey) {
 		t.steps++
@@ -141,14 +178,22 @@ func (t *fieldTest) compare(field []byte) {
 	}
 }
 
-// isOneValue accepts the key of a usual address or ID, of which no part is whole.
-func isOneValue(key []byte) bool {
-	for _, c := range key {
-		if !isLowerOrDigit(c) && c != '.' && c != '@' && c != '-' && c != '_' {
-			return false
+var outsideOneValue = func() (table [256]byte) {
+	for c := range table {
+		if !isLowerOrDigit(byte(c)) && !isOneOf(rune(c), ".@-_") {
+			table[c] = 1
 		}
 	}
-	return isLowerOrDigit(key[0]) && isLowerOrDigit(key[len(key)-1])
+	return table
+}()
+
+// isOneValue accepts the key of a usual address or ID, of which no part is whole.
+func isOneValue(key []byte) bool {
+	var others byte
+	for _, c := range key { // letters and digits alternate unpredictably, so it has no branch
+		others |= outsideOneValue[c]
+	}
+	return others == 0 && isLowerOrDigit(key[0]) && isLowerOrDigit(key[len(key)-1])
 }
 
 func isLowerOrDigit(c byte) bool { return c-'a' <= 'z'-'a' || c-'0' <= 9 }
@@ -171,7 +216,7 @@ func (t *fieldTest) compareParts(field []byte) {
 			if end > len(t.loose) {
 				break
 			}
-			if !mayDivide(t.loose, end) || len(t.index.candidates(t.loose[start:end])) == 0 {
+			if !mayDivide(t.loose, end) || !t.index.mayHave(t.loose[start:end]) {
 				continue
 			}
 			if o := occurrenceAt(t.text, start, end); o.standsApart() {
@@ -202,8 +247,8 @@ func mayDivide(loose []byte, at int) bool {
 
 func (t *fieldTest) compareText(text []byte, isString bool) {
 	t.fieldKey = t.appendKey(t.fieldKey[:0], text)
-	for _, entry := range t.index.candidates(t.fieldKey) {
-		value := []byte(t.values[entry.index()])
+	for i := range t.index.candidates(t.fieldKey) {
+		value := []byte(t.values[i])
 		found := t.compareWith(value, text, isString)
 		if inner := textOfQuoted(value); inner != nil {
 			found = max(found, t.compareWith(inner, text, isString))
@@ -212,7 +257,7 @@ func (t *fieldTest) compareText(text []byte, isString bool) {
 			found = otherPlace
 		}
 		if found != notFound {
-			t.note(int32(t.first+entry.index()), found)
+			t.note(int32(t.first+i), found)
 		}
 	}
 }

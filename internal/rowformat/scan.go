@@ -11,6 +11,11 @@ const (
 	highBits = 0x8080808080808080
 )
 
+func wordAt(b []byte, i int) uint64 { return binary.LittleEndian.Uint64(b[i : i+8 : i+8]) }
+
+// firstBytes masks the first n bytes of a word.
+func firstBytes(n int) uint64 { return 1<<(8*n) - 1 }
+
 // below sets the high bit of the first byte of word that is less than n, and of no earlier byte.
 // Its other bits are meaningless.
 func below(word, n uint64) uint64 { return (word - n*ones) &^ word }
@@ -36,6 +41,33 @@ func literalPrefix(b []byte) int {
 		i++
 	}
 	return i
+}
+
+// printablePrefix returns the length of some prefix that is ASCII without control characters. It is all
+// of such a text, unless that is short.
+func printablePrefix(b []byte) int {
+	const blockBytes = 32
+	isPrintable := func(block *[blockBytes]byte) bool {
+		// Subtracting a space sets the high bit of the first control character.
+		flagged := func(i int) uint64 { w := wordAt(block[:], i); return w | (w - ' '*ones) }
+		return (flagged(0)|flagged(8)|flagged(16)|flagged(24))&highBits == 0
+	}
+	i := 0
+	for ; i < len(b)-blockBytes; i += blockBytes {
+		if !isPrintable((*[blockBytes]byte)(b[i:])) {
+			return i
+		}
+	}
+	if len(b) >= blockBytes && isPrintable((*[blockBytes]byte)(b[len(b)-blockBytes:])) {
+		return len(b)
+	}
+	return i
+}
+
+// nonDigits is like literalEnds, for the first byte that is no digit.
+func nonDigits(word uint64) uint64 {
+	values := word ^ '0'*ones
+	return (values | (values + (0x80-10)*ones)) & highBits
 }
 
 // UnescapedPrefix returns the number of bytes before the first that encoding/json may escape in

@@ -226,6 +226,9 @@ func numberEnd(b []byte, i int) int {
 // digitsEnd requires at least one digit.
 func digitsEnd(b []byte, start int) int {
 	i := start
+	if 0 <= i && i <= len(b)-8 {
+		i += bits.TrailingZeros64(nonDigits(wordAt(b, i))) / 8
+	}
 	for byteAt(b, i)-'0' <= 9 {
 		i++
 	}

@@ -30,3 +30,22 @@ func Elements(array []byte) iter.Seq[[]byte] {
 		}
 	}
 }
+
+// scalars yields the start and the end of each name, string, number and literal in valid JSON. It needs no
+// recursion, however deep that is.
+func scalars(text []byte) iter.Seq2[int, int] {
+	return func(yield func(start, end int) bool) {
+		for start := 0; start < len(text); {
+			switch text[start] {
+			case '{', '}', '[', ']', ',', ':', ' ', '\t', '\r', '\n':
+				start++
+				continue
+			}
+			end := valueEnd(text, start, 0)
+			if !yield(start, end) {
+				return
+			}
+			start = end
+		}
+	}
+}
