@@ -95,7 +95,7 @@ func (qs *prefixQueues) start(ctx context.Context, t *prefixTail) {
 	q := &prefixQueue{all: qs, chain: chain, room: make(chan struct{}, 1)}
 	t.scans, q.from, q.state.passed, q.seen.passed = qs.scans, cursor.At, cursor.At, cursor.At
 	cursor.Passed = q.passed
-	if cursor.SkipLost {
+	if t.query.SkipLost {
 		cursor.Skipped = func() { qs.locked(func() { q.state.skipped = true }) }
 	}
 	ctx, q.stop = context.WithCancel(wakeup.Of(ctx).Start(context.Background(), "chain "+chain.String()))

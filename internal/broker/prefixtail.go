@@ -48,8 +48,9 @@ func (s *Session) newPrefixTail(o tailOptions, allowed access.Prefixes, chain se
 	t := &prefixTail{session: s}
 	t.query = chainread.Query{
 		Chain: chain, Prefix: streamsUnder(o.prefix, allowed), Range: Range{Since: o.since, Filter: o.filter},
+		SkipDeleted: o.skipExpired, SkipLost: o.skipLost,
 		Cursor: &chainread.Cursor{
-			At: at, Waits: o.waits, SkipExpired: o.skipExpired, SkipLost: o.skipLost, OnlyCounts: o.onlyCounts,
+			At: at, Waits: o.waits, OnlyCounts: o.onlyCounts,
 			AdmitScan: t.admitScan, Mirror: s.mirrorTails.watch(""),
 		},
 	}

@@ -315,7 +315,7 @@ func (r *prefixRead) readPublished(ctx context.Context, from, to segment.Seq) er
 	q := r.query(from)
 	q.To, q.Published = segment.Pos{Epoch: r.chain.Epoch, Seq: to}, true
 	if r.resumer != nil {
-		q.Prefix.Scan, q.Prefix.NoMirror = r.resumer, true
+		q.Prefix.Scan, q.NoMirror = r.resumer, true
 	}
 	if r.ahead == nil {
 		return r.view.NewRead(q).Run(ctx, r.deliver)

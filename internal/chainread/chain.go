@@ -54,9 +54,9 @@ func (s chainSource) scan(ctx context.Context, last segment.Seq) error {
 		return err
 	}
 	b := r.q.bounds()
-	b.To.Seq, b.Limit = last, r.sourceLimit()
+	b.To.Seq, b.Limit, b.PublishedOnly = last, r.sourceLimit(), r.q.NoMirror
 	if p := r.q.Prefix; p != nil {
-		if b.Streams, b.PublishedOnly = p.Scan, p.NoMirror; p.Scan == nil {
+		if b.Streams = p.Scan; p.Scan == nil {
 			b.Streams = &scannedStreams{catalog: r.view.Catalog, selects: p.Has, seen: map[string]bool{}}
 		}
 	}

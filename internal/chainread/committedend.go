@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -62,12 +61,12 @@ func (v *View) keepLast(ctx context.Context, stream string, r Range, n int, end 
 
 // committedSpan describes the committed rows of a range, up to its first open row.
 type committedSpan struct {
-	rows              int
-	first, last, open segment.Pos
+	rows        int
+	first, last segment.Pos
 }
 
 func (v *View) scanCommitted(ctx context.Context, stream string, r Range) (span committedSpan, _ error) {
-	q := Query{Stream: stream, Range: r, Local: true, OnOpen: func(o OpenTransaction) { span.open = o.At }, prepared: true}
+	q := Query{Stream: stream, Range: r, Local: true, prepared: true}
 	for row, err := range v.Rows(ctx, q) {
 		if err != nil {
 			return span, err
@@ -109,19 +108,15 @@ func (v *View) FirstOpenRow(ctx context.Context, stream string, from, to segment
 	if bound.Epoch != 0 {
 		from = segment.Later(from, bound.Next())
 	}
-	span, err := v.scanCommitted(ctx, stream, Range{From: from, To: to})
-	for range MaxTurns { // deleted and lost rows are in no reader's way
-		gone, ok := errors.AsType[*coldload.ReadError](err)
-		if !ok || !from.Less(gone.First) {
-			break
-		}
-		from = gone.First
-		span, err = v.scanCommitted(ctx, stream, Range{From: from, To: to})
+	q := Query{
+		Stream: stream, Range: Range{From: from, To: to}, Local: true, OnOpen: func(o OpenTransaction) { at = o.At }, prepared: true,
+		SkipDeleted: true, SkipLost: true, // those rows are in no reader's way
 	}
-	if IsAbsent(err) || errors.Is(err, localtier.ErrNotOwner) { // this process sees no row there
+	err = v.NewRead(q).Run(ctx, func(*Row) bool { return true })
+	if errors.Is(err, localtier.ErrNotOwner) { // this process sees no row there
 		err = nil
 	}
-	return span.open, true, err
+	return at, true, err
 }
 
 // lowestBound returns a position before the rows that transactions have in a partition.

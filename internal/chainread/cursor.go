@@ -26,8 +26,6 @@ type Cursor struct {
 	At streamops.ShardPosition
 	// Waits makes the read wait for new rows, instead of ending.
 	Waits bool
-	// SkipExpired passes the rows that a shard's retention has taken, and SkipLost those that an operator accepted as lost.
-	SkipExpired, SkipLost bool
 	// OnlyCounts saves the comparisons of the catalog with the bucket, so that measuring an idle cursor costs no request.
 	OnlyCounts bool
 
@@ -35,7 +33,7 @@ type Cursor struct {
 
 	// Passed reports that no other row precedes a position. The history can differ after this call.
 	Passed func(context.Context, streamops.ShardPosition) error
-	// Skipped is called when selected rows are passed because of SkipExpired or SkipLost.
+	// Skipped is called when selected rows are passed because of Query.SkipDeleted or Query.SkipLost.
 	Skipped func()
 	// AdmitScan waits for the memory that a scan of published rows takes.
 	AdmitScan func(context.Context) (release func(), _ error)
@@ -150,13 +148,13 @@ func (r *Read) isOnDisk(ctx context.Context) bool {
 
 func (r *Read) passWatermark(ctx context.Context, row *catalog.ChainRow) error {
 	c, missed := r.q.Cursor, false
-	if unnoticed := c.SkipExpired && c.Skipped == nil; !unnoticed {
+	if unnoticed := r.q.SkipDeleted && c.Skipped == nil; !unnoticed {
 		var err error
 		if missed, err = r.view.Streams.ExpiredUnread(ctx, r.q.Prefix.Name, row, r.next.Seq); err != nil {
 			return err
 		}
 	}
-	if missed && !c.SkipExpired {
+	if missed && !r.q.SkipDeleted {
 		return ErrExpiredUnread
 	}
 	if missed {
@@ -198,7 +196,7 @@ func (r *Read) scanForCursor(ctx context.Context, last segment.Seq) error {
 	if errors.Is(err, coldload.ErrTrimmed) { // the next round finds the watermark
 		return errNextRound
 	}
-	if lost, ok := errors.AsType[*coldload.ScanError](err); ok && lost.Accepted() && c.SkipLost {
+	if lost, ok := errors.AsType[*coldload.ScanError](err); ok && lost.Accepted() && r.q.SkipLost {
 		c.Skipped()
 		r.moveTo(streamops.PublishedPosition(lost.First))
 		return errNextRound

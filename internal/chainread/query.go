@@ -42,6 +42,12 @@ type Query struct {
 	Origin Origin
 	// Local reads what this process can see, and neither asks an owner nor fails for lack of one.
 	Local bool
+	// NoMirror, with Published, also omits the rows that are only mirrored.
+	NoMirror bool
+	// SkipDeleted continues after rows that were trimmed, deleted or expired before the read reached them, and
+	// accepts a stream without rows. SkipLost continues after rows that an operator accepted as lost. Without a
+	// Cursor, they do not apply to the rows of another process.
+	SkipDeleted, SkipLost bool
 	// Raw includes the rows of open and aborted transactions, and ignores losses that have no mark.
 	Raw bool
 	// Shared means that other reads probably want the same few rows of the stream.
@@ -76,8 +82,6 @@ type Prefix struct {
 	Scan selection.Streams
 	// BeforePlans is older than every plan that Scan has prepared. The caller then handles ErrReread.
 	BeforePlans *txn.View
-	// NoMirror omits the rows that are only mirrored.
-	NoMirror bool
 	// PublishedRead means that the caller has just read the published rows.
 	PublishedRead bool
 	// Unreachable are the owners that need not be tried.

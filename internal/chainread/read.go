@@ -226,7 +226,7 @@ func (r *Read) endRound(ctx context.Context, err error) error {
 	case errors.Is(err, errOpen):
 		return r.stopAtOpen()
 	}
-	return err
+	return r.skipMissing(err)
 }
 
 // chooseOwner is the choice of source. It returns an origin with a term for this process's disk,

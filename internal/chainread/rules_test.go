@@ -1,6 +1,7 @@
 package chainread_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -19,6 +20,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/streams/erasesearch"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -33,22 +35,25 @@ type rows = iter.Seq2[broker.Row, error]
 var rules = map[string]struct {
 	write func(d *deployment)
 	want  string
+	raw   string // what a search wants instead, if that differs
 }{
-	"plain":   {func(d *deployment) { d.publish("a"); d.append("b c") }, "a b c"},
-	"trimmed": {func(d *deployment) { d.trimThrough(d.publish("x x")); d.publish("a"); d.append("b") }, "a b"},
-	"deleted": {func(d *deployment) { d.publish("x"); d.delete(); d.append("a") }, "a"},
-	"erased":  {func(d *deployment) { d.publish("a"); d.Erase(stream, d.publish("x").Seq); d.append("b") }, "a b"},
-	"aborted": {func(d *deployment) { d.append("a"); d.transact("x x", (*txn.Update).Abort); d.append("b") }, "a b"},
-	"open":    {func(d *deployment) { d.append("a"); d.transact("x", nil); d.append("x") }, "a"},
+	"plain":   {func(d *deployment) { d.publish("a"); d.append("b c") }, "a b c", ""},
+	"trimmed": {func(d *deployment) { d.trimThrough(d.publish("x x")); d.publish("a"); d.append("b") }, "a b", ""},
+	"expired": {func(d *deployment) { d.publish("x x"); d.expirePublished(); d.publish("a"); d.append("b") }, "a b", ""},
+	"deleted": {func(d *deployment) { d.publish("x"); d.delete(); d.append("a") }, "a", ""},
+	"erased":  {func(d *deployment) { d.publish("a"); d.Erase(stream, d.publish("x").Seq); d.append("b") }, "a b", ""},
+	"aborted": {func(d *deployment) { d.append("a"); d.transact("x x", (*txn.Update).Abort); d.append("b") }, "a b", "a x x b"},
+	"open":    {func(d *deployment) { d.append("a"); d.transact("x", nil); d.append("x") }, "a", "a x x"},
 	"committed": {func(d *deployment) {
 		d.transact("a b", func(u *txn.Update, p *txn.Producer) { u.Commit(p) })
-	}, "a b"},
+	}, "a b", ""},
 }
 
 // A kind reads the whole stream. Requests of those that are forwarded reach only a live owner.
+// A search includes the rows of all transactions.
 var kinds = map[string]struct {
-	read             func(context.Context, *broker.Session) rows
-	waits, forwarded bool
+	read                       func(context.Context, *broker.Session) rows
+	waits, forwarded, searches bool
 }{
 	"stream":           {read: readStream(broker.Range{})},
 	"limit":            {read: readStream(broker.Range{Limit: 3})},
@@ -67,37 +72,48 @@ var kinds = map[string]struct {
 	"follower":         {read: follow, waits: true},
 	"cursor":           {read: pullCursor, forwarded: true},
 	"shard consumer":   {read: pullConsumer, forwarded: true},
+	"stream search":    {read: search(broker.Erase{Stream: stream}), searches: true},
+	"prefix search":    {read: search(broker.Erase{Prefix: new(prefix)}), searches: true},
 }
 
 // A place is where the last rows are, and which process reads them.
 var places = map[string]struct {
 	ack    localtier.Ack
 	reader func(d *deployment) *broker.Broker
+	// searches is false if the process refers an erasure to the owner.
+	searches bool
 }{
-	"own disk":     {localtier.AckLocal, func(d *deployment) *broker.Broker { return d.owner }},
-	"another disk": {localtier.AckLocal, (*deployment).askingOwner},
-	"mirror":       {localtier.AckMirrored, func(d *deployment) *broker.Broker { return d.command(nil) }},
-	"bucket":       {localtier.AckLocal, func(d *deployment) *broker.Broker { d.writer.Stop(); return d.command(nil) }},
+	"own disk":     {localtier.AckLocal, func(d *deployment) *broker.Broker { return d.owner }, true},
+	"another disk": {localtier.AckLocal, (*deployment).askingOwner, false},
+	"mirror":       {localtier.AckMirrored, func(d *deployment) *broker.Broker { return d.command(nil) }, false},
+	"bucket":       {localtier.AckLocal, func(d *deployment) *broker.Broker { d.writer.Stop(); return d.command(nil) }, true},
 }
 
 func TestEveryRuleHoldsInEveryKindOfRead(t *testing.T) {
 	for ruleName, rule := range rules {
 		for placeName, place := range places {
-			t.Run(ruleName+"/"+placeName, func(t *testing.T) {
+			check := func(t *testing.T, searches bool, want string) {
 				sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
 					d := deploy(x, place.ack)
+					if searches { // otherwise a prefix is searched as one stream
+						d.addDeletedStream(prefix + "1")
+					}
 					rule.write(d)
 					reader := place.reader(d)
 					for name, kind := range kinds {
-						if kind.forwarded && reader != d.owner {
+						if kind.searches != searches || kind.forwarded && reader != d.owner {
 							continue
 						}
-						if got, err := collect(t, reader, kind.read); got != rule.want || err != nil {
-							t.Errorf("%s: got %q and %v, want %q", name, got, err, rule.want)
+						if got, err := collect(t, reader, kind.read); got != want || err != nil {
+							t.Errorf("%s: got %q and %v, want %q", name, got, err, want)
 						}
 					}
 				})
-			})
+			}
+			t.Run(ruleName+"/"+placeName, func(t *testing.T) { check(t, false, rule.want) })
+			if place.searches { // a search publishes all rows, so it has a deployment of its own
+				t.Run(ruleName+"/"+placeName+"/search", func(t *testing.T) { check(t, true, cmp.Or(rule.raw, rule.want)) })
+			}
 		}
 	}
 }
@@ -110,7 +126,7 @@ func TestNoKindOfReadEndsBeforeTheRowsOfADeadOwner(t *testing.T) {
 		d.writer.Kill()
 		reader := d.command(&httpapi.Remote{Transport: refused{}})
 		for name, kind := range kinds {
-			if kind.waits || kind.forwarded {
+			if kind.waits || kind.forwarded || kind.searches {
 				continue
 			}
 			if got, err := collect(t, reader, kind.read); !errors.Is(err, chainread.ErrUnpublished) {
@@ -173,6 +189,24 @@ func pullCursor(ctx context.Context, s *broker.Session) rows {
 
 func pullConsumer(ctx context.Context, s *broker.Session) rows {
 	return s.PullConsumer(ctx, broker.ShardRef{}, "c", 100, 0)
+}
+
+// search yields the rows that the dry run of an erasure has tested.
+func search(q broker.Erase) func(context.Context, *broker.Session) rows {
+	return func(ctx context.Context, s *broker.Session) rows {
+		return inBatches(func(send func([][]broker.Row) error) error {
+			var tested []broker.Row // one goroutine searches a short stream
+			q.DryRun, q.NewMatch = true, func() erasesearch.Match {
+				return func(row *segment.Row, _ bool) erasesearch.Verdict {
+					tested = append(tested, broker.Row{})
+					tested[len(tested)-1].Payload = slices.Clone(row.Payload)
+					return erasesearch.Verdict{Matches: true}
+				}
+			}
+			_, err := s.Erase(ctx, q)
+			return errors.Join(send([][]broker.Row{tested}), err)
+		})
+	}
 }
 
 var errEnough = errors.New("the test wants no more rows")
@@ -277,6 +311,20 @@ func (d *deployment) publish(payloads string) segment.Pos {
 
 func (d *deployment) trimThrough(last segment.Pos) {
 	sitetest.Must(d.Node(nil).Catalog.TrimStream(d.T.Context(), stream, last.Next()))(d.T)
+}
+
+// expirePublished raises the shard's watermark, as its retention does.
+func (d *deployment) expirePublished() {
+	ctx, cat, chain := d.T.Context(), d.Node(nil).Catalog, segment.Chain{Epoch: 1}
+	row := sitetest.Must(cat.Chain(ctx, chain))(d.T)
+	sitetest.Must(cat.RaiseWatermark(ctx, catalog.Watermark{Chain: chain, Seq: row.NextSeq - 1, Segment: row.AbsorbedEnd - 1, Term: row.Term}))(d.T)
+}
+
+func (d *deployment) addDeletedStream(name string) {
+	ctx := d.T.Context()
+	sitetest.Must(d.writer.Log.Append(ctx, name, []segment.Row{{Payload: []byte("x")}}, d.ack))(d.T)
+	d.Must(d.writer.Log.Flush(ctx))
+	sitetest.Must(d.Node(nil).Catalog.DeleteStream(ctx, name))(d.T)
 }
 
 func (d *deployment) delete() {

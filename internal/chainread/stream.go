@@ -140,7 +140,7 @@ func (s *streamSource) enterEpoch(ctx context.Context) error {
 // readRefs delivers the rows of the bucket, and the mirrored ones unless the disk has those.
 func (s *streamSource) readRefs(ctx context.Context, b coldload.Bounds) error {
 	r := s.read
-	b.PublishedOnly = s.log.Exists()
+	b.PublishedOnly = s.log.Exists() || r.q.NoMirror
 	err := refilling(b, func(b coldload.Bounds) (int, error) {
 		if b.To != (segment.Pos{}) && b.To.Less(r.next) {
 			return 0, errPastEnd

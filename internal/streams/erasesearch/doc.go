@@ -8,6 +8,9 @@
 //  3. In compacted topics, add the older values of the keys whose newest value matched, and the cleaned
 //     values that a slot still has (keys.go).
 //
+// Every read is a query of package chainread. The search adds only the handling of damage: it reports the
+// range as unchecked, and continues after it (read.go).
+//
 // [Searcher.Commit] then stores the positions, the receipt and a record of the search in one transaction.
 // Package erasure has their formats, and hides the rows from every read.
 //

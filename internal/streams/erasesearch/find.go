@@ -41,6 +41,10 @@ type Verdict struct {
 	Values, Names []int
 }
 
+func (v *Verdict) isEmpty() bool {
+	return !v.Matches && v.Doubt == "" && len(v.Values) == 0 && len(v.Names) == 0
+}
+
 // Search selects the published rows to erase.
 type Search struct {
 	// Stream selects one stream. Otherwise the streams with any of Prefixes are selected.

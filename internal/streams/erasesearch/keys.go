@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/catalog/streambatch"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/segment"
@@ -64,13 +64,13 @@ func (s *rowSearch) findSuperseded(ctx context.Context) error {
 func (l *searchLane) findNewest(ctx context.Context, st *searchedStream, outcomes *txn.View) error {
 	st.newest = newestKeys{}
 	spareNothing := func(Unchecked) {}
-	read := liveRead{stream: st.Name, from: st.matched.first(), to: st.Last, damaged: spareNothing}
-	return l.readLive(ctx, read, func(row *coldload.Row) bool {
+	read := streamRange{stream: st.Name, from: st.matched.first(), to: st.Last, damaged: spareNothing}
+	return l.readStream(ctx, read, func(row *chainread.Row) bool {
 		key, number, ok := keyOf(&row.Row)
 		switch outcome := outcomes.Of(number); {
 		case !ok || outcome.Hidden():
-		case st.matched.has(row.Pos()):
-			st.newest[key] = row.Pos()
+		case st.matched.has(posOf(row)):
+			st.newest[key] = posOf(row)
 		case outcome == txn.Committed:
 			delete(st.newest, key)
 		}
@@ -79,16 +79,16 @@ func (l *searchLane) findNewest(ctx context.Context, st *searchedStream, outcome
 }
 
 func (l *searchLane) findOlder(ctx context.Context, st *searchedStream) error {
-	read := liveRead{stream: st.Name, damaged: l.addDamage}
+	read := streamRange{stream: st.Name, damaged: l.addDamage}
 	if l.match != nil {
 		read.damaged = func(Unchecked) {} // the first pass has reported it
 	}
 	for _, at := range st.newest {
 		read.to = segment.Later(read.to, at)
 	}
-	return l.readLive(ctx, read, func(row *coldload.Row) bool {
-		if st.newest.supersedes(row.Pos(), &row.Row) {
-			st.superseded.add(row.Pos())
+	return l.readStream(ctx, read, func(row *chainread.Row) bool {
+		if st.newest.supersedes(posOf(row), &row.Row) {
+			st.superseded.add(posOf(row))
 		}
 		return true
 	})
@@ -166,16 +166,14 @@ func (l *searchLane) searchSlots(ctx context.Context, c segment.Chain, to segmen
 		return nil
 	}
 	first := max(slots[0].First, 1)
-	err = fromWatermark(first, to, func(from segment.Seq) error {
-		for row, err := range l.reader.ScanWithin(ctx, c, from, coldload.Bounds{To: segment.Pos{Seq: to}, PublishedOnly: true}) {
-			if err != nil {
-				return err
-			}
-			if st := l.byName[row.Stream]; st != nil && st.compacted {
-				l.testCleaned(st, segment.Pos{Epoch: row.Epoch, Seq: row.Seq}, row.Row)
-			}
-		}
+	if to < first {
 		return nil
+	}
+	_, err = l.run(ctx, chainQuery(c, first, to), func(row *chainread.Row) bool {
+		if st := l.byName[row.Stream]; st != nil && st.compacted {
+			l.testCleaned(st, posOf(row), &row.Row)
+		}
+		return true
 	})
 	if !isDamage(err) {
 		return err
@@ -189,14 +187,14 @@ func (l *searchLane) searchSlots(ctx context.Context, c segment.Chain, to segmen
 
 // testCleaned also gets rows that were tested before. It reports no doubt, because the receipt
 // covers every cleaned row, whether it matches or not.
-func (l *searchLane) testCleaned(st *searchedStream, at segment.Pos, row segment.Row) {
-	if st.newest.supersedes(at, &row) {
+func (l *searchLane) testCleaned(st *searchedStream, at segment.Pos, row *segment.Row) {
+	if st.newest.supersedes(at, row) {
 		st.superseded.add(at)
 	}
 	if l.match == nil || st.Last.Less(at) {
 		return
 	}
-	v := l.match(&row, true)
+	v := l.match(row, true)
 	if !v.Matches || st.matchedLive.has(at) {
 		return
 	}

@@ -3,7 +3,6 @@ package erasesearch
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strconv"
@@ -14,6 +13,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/streams/selection"
 	"github.com/strandline/strandline/segment"
 )
@@ -33,7 +33,7 @@ const (
 type rowSearch struct {
 	*selectedStreams
 	cat    catalog.Catalog
-	reader *coldload.Reader
+	view   *chainread.View
 	lanes  []*searchLane
 	values []ValueCount // the lanes add atomically
 }
@@ -63,7 +63,8 @@ func (x *Searcher) newRowSearch(sel *selectedStreams) (*rowSearch, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &rowSearch{selectedStreams: sel, cat: x.cat, reader: reader, values: make([]ValueCount, sel.query.Values)}
+	view := &chainread.View{Reader: &chainread.Reader{Catalog: x.cat, Bucket: reader}} // published, raw rows need no more
+	s := &rowSearch{selectedStreams: sel, cat: x.cat, view: view, values: make([]ValueCount, sel.query.Values)}
 	for range lanes {
 		l := &searchLane{rowSearch: s, damagedTo: map[segment.Chain]segment.Seq{}}
 		if sel.query.NewMatch != nil {
@@ -152,26 +153,31 @@ func (l *searchLane) searchGiven(ctx context.Context, st *searchedStream) error 
 }
 
 func (l *searchLane) searchStream(ctx context.Context, st *searchedStream, to segment.Pos) error {
-	read := liveRead{stream: st.Name, from: st.next, to: to, damaged: l.addDamage}
-	return l.readLive(ctx, read, func(row *coldload.Row) bool {
-		l.test(st, row.Pos(), &row.Row)
+	read := streamRange{stream: st.Name, from: st.next, to: to, damaged: l.addDamage}
+	return l.readStream(ctx, read, func(row *chainread.Row) bool {
+		l.test(st, row)
 		return l.match != nil || !st.given.done()
 	})
 }
 
-// test ignores a row that an earlier attempt has tested.
-func (l *searchLane) test(st *searchedStream, at segment.Pos, row *segment.Row) {
-	if at.Less(st.next) {
+// test must get a stream's rows in order, each once. It runs for every row, and most match nothing.
+func (l *searchLane) test(st *searchedStream, row *chainread.Row) {
+	st.next = posOf(row).Next()
+	l.findings.Searched++
+	if l.match == nil {
+		l.record(st, row, &Verdict{})
 		return
 	}
-	st.next = at.Next()
-	l.findings.Searched++
-	var v Verdict
-	if l.match != nil {
-		v = l.match(row, st.isPartition())
-		l.countValues(&v)
+	v := l.match(&row.Row, st.isPartition())
+	if st.given != nil || !v.isEmpty() {
+		l.record(st, row, &v)
 	}
-	isGiven := st.given != nil && st.given.has(at, row)
+}
+
+func (l *searchLane) record(st *searchedStream, row *chainread.Row, v *Verdict) {
+	l.countValues(v)
+	at := posOf(row)
+	isGiven := st.given != nil && st.given.has(at, &row.Row)
 	switch {
 	case isGiven || v.Matches:
 		st.matched.add(at)
@@ -235,7 +241,7 @@ func (c *chainScan) Ahead() *selection.Ahead { return &c.ahead }
 
 // searchChain continues stream by stream after damage, which only a read of one stream can pass.
 func (l *searchLane) searchChain(ctx context.Context, c *chainScan) error {
-	err := fromWatermark(c.chain.WatermarkSeq+1, c.chain.NextSeq-1, func(from segment.Seq) error { return l.scanChain(ctx, c, from) })
+	err := l.scanChain(ctx, c)
 	if !isDamage(err) {
 		return err
 	}
@@ -249,39 +255,21 @@ func (l *searchLane) searchChain(ctx context.Context, c *chainScan) error {
 	return nil
 }
 
-// fromWatermark repeats a scan each time that retention overtakes it.
-func fromWatermark(from, to segment.Seq, scan func(from segment.Seq) error) error {
-	for from <= to {
-		err := scan(from)
-		expired, ok := errors.AsType[*coldload.ScanError](err)
-		if !ok || !errors.Is(expired, coldload.ErrTrimmed) || expired.First <= from {
-			return err
-		}
-		from = expired.First
-	}
-	return nil
-}
-
-func (l *searchLane) scanChain(ctx context.Context, c *chainScan, from segment.Seq) error {
-	c.ahead = selection.Ahead{Progress: &selection.Progress{Next: from}}
+func (l *searchLane) scanChain(ctx context.Context, c *chainScan) error {
+	q := chainQuery(c.chain.Chain, c.chain.WatermarkSeq+1, c.chain.NextSeq-1)
+	q.Prefix = &chainread.Prefix{Has: c.Has, Scan: c}
+	c.ahead = selection.Ahead{Progress: &selection.Progress{Next: q.From.Seq}}
 	defer func() {
 		c.ahead.Close()
 		c.ahead = selection.Ahead{} // frees its buffers
 	}()
-	bounds := coldload.Bounds{To: segment.Pos{Seq: c.chain.NextSeq - 1}, Streams: c, PublishedOnly: true}
 	var st *searchedStream
-	var current segment.Row // one variable escapes, instead of each row
-	for row, err := range l.reader.ScanWithin(ctx, c.chain.Chain, from, bounds) {
-		if err != nil {
-			return err
-		}
+	_, err := l.run(ctx, q, func(row *chainread.Row) bool {
 		if st == nil || st.Name != row.Stream {
 			st = l.byName[row.Stream]
 		}
-		if st != nil {
-			current = row.Row
-			l.test(st, segment.Pos{Epoch: row.Epoch, Seq: row.Seq}, &current)
-		}
-	}
-	return nil
+		l.test(st, row)
+		return true
+	})
+	return err
 }

@@ -6,12 +6,22 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
-// liveRead is a read of one stream's published rows that continues after trims and damage.
-type liveRead struct {
+// run reads the rows of a query that are in the bucket, whatever became of their transactions. It skips
+// deleted rows, because the receipt covers those too. It returns the position that it has reached.
+func (s *rowSearch) run(ctx context.Context, q chainread.Query, visit func(*chainread.Row) bool) (next segment.Pos, _ error) {
+	q.Published, q.NoMirror, q.Raw, q.SkipDeleted = true, true, true, true
+	read := s.view.NewRead(q)
+	err := read.Run(ctx, visit)
+	return read.Next(), err
+}
+
+// streamRange is rows of one stream. It is empty if to is zero.
+type streamRange struct {
 	stream   string
 	from, to segment.Pos
 	damaged  func(Unchecked)
@@ -21,54 +31,26 @@ func isDamage(err error) bool {
 	return errors.Is(err, coldload.ErrLost) || errors.Is(err, coldload.ErrCorrupt) || errors.Is(err, segment.ErrCorrupt) || errors.Is(err, objstore.ErrCorrupt)
 }
 
-// readLive calls visit until that returns false.
-func (s *rowSearch) readLive(ctx context.Context, r liveRead, visit func(*coldload.Row) bool) error {
+// readStream calls visit until that returns false, and continues after damaged rows.
+func (s *rowSearch) readStream(ctx context.Context, r streamRange, visit func(*chainread.Row) bool) (err error) {
 	for r.to != (segment.Pos{}) && !r.to.Less(r.from) {
-		err := s.readUntilError(ctx, &r, visit)
-		if err == nil {
-			return nil
+		r.from, err = s.run(ctx, chainread.Query{Stream: r.stream, Range: chainread.Range{From: r.from, To: r.to}}, visit)
+		if !isDamage(err) {
+			return err
 		}
-		if r.from, err = s.resumeAfter(ctx, &r, err); err != nil {
+		if r.from, err = s.skipDamage(ctx, &r, err); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *rowSearch) readUntilError(ctx context.Context, r *liveRead, visit func(*coldload.Row) bool) error {
-	var current coldload.Row // one variable escapes, instead of each row
-	for row, err := range s.reader.RowsWithin(ctx, r.stream, r.from, coldload.Bounds{To: r.to, PublishedOnly: true}) {
-		if err != nil {
-			return err
-		}
-		current, r.from = row, row.Pos().Next()
-		if !visit(&current) {
-			break
-		}
-	}
-	return nil
-}
-
-// resumeAfter returns a position after r.from, or the error if the read cannot continue.
-func (s *rowSearch) resumeAfter(ctx context.Context, r *liveRead, cause error) (segment.Pos, error) {
-	failure, ok := errors.AsType[*coldload.ReadError](cause)
+// skipDamage reports the rest of the damaged ref, or the hole before the next one. It returns a position after r.from.
+func (s *rowSearch) skipDamage(ctx context.Context, r *streamRange, damage error) (next segment.Pos, _ error) {
+	failure, ok := errors.AsType[*coldload.ReadError](damage)
 	if !ok {
 		failure = &coldload.ReadError{}
 	}
-	deleted := errors.Is(cause, coldload.ErrTrimmed) || errors.Is(cause, coldload.ErrDeleted)
-	switch {
-	case deleted && r.from.Less(failure.First):
-		return failure.First, nil
-	case isDamage(cause):
-		return s.skipDamage(ctx, r, failure)
-	case errors.Is(cause, catalog.ErrNotFound): // it was listed, so it has been forgotten, which follows the removal of its rows
-		return r.to.Next(), nil
-	}
-	return r.from, cause
-}
-
-// skipDamage reports the rest of the damaged ref, or the hole before the next one.
-func (s *rowSearch) skipDamage(ctx context.Context, r *liveRead, failure *coldload.ReadError) (next segment.Pos, _ error) {
 	at := segment.Later(r.from, failure.At)
 	plan, err := s.cat.Plan(ctx, catalog.PlanRequest{Stream: r.stream, From: at, Limit: 1})
 	if err != nil {
@@ -93,3 +75,10 @@ func (s *rowSearch) skipDamage(ctx context.Context, r *liveRead, failure *coldlo
 	r.damaged(u)
 	return next, nil
 }
+
+// chainQuery selects the rows of a chain. Both seqs are inclusive.
+func chainQuery(c segment.Chain, from, to segment.Seq) chainread.Query {
+	return chainread.Query{Chain: c, Range: chainread.Range{From: segment.Pos{Epoch: c.Epoch, Seq: from}, To: segment.Pos{Epoch: c.Epoch, Seq: to}}}
+}
+
+func posOf(row *chainread.Row) segment.Pos { return segment.Pos{Epoch: row.Epoch, Seq: row.Seq} }

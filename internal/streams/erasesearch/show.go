@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -41,12 +41,12 @@ func (l *searchLane) eachFound(ctx context.Context, st *searchedStream, visit fu
 		return nil
 	}
 	var failed error
-	read := liveRead{stream: st.Name, from: found.first(), to: found.end(), damaged: func(Unchecked) {}} // the search has reported it
-	err := l.readLive(ctx, read, func(row *coldload.Row) bool {
-		if !found.has(row.Pos()) {
+	read := streamRange{stream: st.Name, from: found.first(), to: found.end(), damaged: func(Unchecked) {}} // the search has reported it
+	err := l.readStream(ctx, read, func(row *chainread.Row) bool {
+		if !found.has(posOf(row)) {
 			return true
 		}
-		r := FoundRow{Stream: st.Name, Partition: st.isPartition(), At: row.Pos(), Row: &row.Row}
+		r := FoundRow{Stream: st.Name, Partition: st.isPartition(), At: posOf(row), Row: &row.Row}
 		switch {
 		case st.matched.has(r.At):
 		case st.superseded.has(r.At):
