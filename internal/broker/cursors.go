@@ -72,29 +72,7 @@ func (s *Session) PullCursor(ctx context.Context, id streamops.CursorID, r Range
 		return s.cursorPull(ctx, id, r, r.From == segment.Pos{}).rows(ctx, wait)
 	}
 	origin := s.Origin(ctx, id.Stream) // before the rows, so that an upload in between hides none
-	return s.unlessIncomplete(origin, r.Limit, s.cursorPull(ctx, id, r, false).rows(ctx, 0))
-}
-
-// unlessIncomplete ends a pull with an error if it has fewer rows than its limit, and an owner may have more.
-func (s *Session) unlessIncomplete(origin Origin, limit int, rows iter.Seq2[Row, error]) iter.Seq2[Row, error] {
-	if s.rows.NeedsNoOwner(origin) {
-		return rows
-	}
-	return func(yield func(Row, error) bool) {
-		count := 0
-		for row, err := range rows {
-			if count == 0 && chainread.IsAbsent(err) { // its owner may have it
-				break
-			}
-			if count++; !yield(row, err) || err != nil || count == limit {
-				return
-			}
-		}
-		if !s.StoppedAtTransaction() {
-			yield(Row{}, cmp.Or(origin.Err, fmt.Errorf("%w: the writer of shard %d cannot be asked, so the cursor may not have reached the end; retry, or see strandline status",
-				ErrUnpublished, origin.Chain.Shard)))
-		}
-	}
+	return s.rows.UnlessIncomplete(origin, r.Limit, s.cursorPull(ctx, id, r, false).rows(ctx, 0), s.StoppedAtTransaction)
 }
 
 // cursorPull saves the first read if it is likely to find nothing, and the owner can confirm that.

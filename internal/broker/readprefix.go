@@ -77,10 +77,9 @@ type prefixRead struct {
 	lastEpoch segment.Epoch // no later one is read
 
 	// begun has the streams with a yielded row.
-	begun       map[string]*streamProgress
-	latest      *streamProgress // of the last call of Advance, which saves most lookups
-	skipped     []segment.Shard // whose owner could not be asked
-	unreachable []string        // those owners
+	begun   map[string]*streamProgress
+	latest  *streamProgress // of the last call of Advance, which saves most lookups
+	unasked chainread.Unasked
 
 	ahead   *selection.Ahead // nil unless all chains are read to their ends
 	resumer Resumer          // nil except in ResumePrefix
@@ -193,14 +192,7 @@ func (r *prefixRead) run(ctx context.Context) error {
 			}
 		}
 	}
-	if err == nil && len(r.skipped) > 0 {
-		err = ownersNeeded(r.skipped)
-	}
-	return err
-}
-
-func ownersNeeded(shards []segment.Shard) error {
-	return fmt.Errorf("%w: the writers of shards %v could not be asked; see strandline status; %s", ErrUnpublished, shards, chainread.WeakerRead)
+	return cmp.Or(err, r.unasked.Err())
 }
 
 // Ahead implements selection.Series.
@@ -305,7 +297,7 @@ func (r *prefixRead) query(from segment.Seq) chainread.Query {
 		Range: Range{From: segment.Pos{Epoch: r.chain.Epoch, Seq: from}, Since: r.q.Since, Until: r.q.Until, Filter: r.q.Filter, Published: r.q.Published},
 		Prefix: &chainread.Prefix{
 			Name: r.q.Prefix, Has: func(stream string) bool { return r.Has(stream) && !r.held[stream] },
-			Scan: r, PublishedRead: true, Unreachable: r.unreachable,
+			Scan: r, PublishedRead: true, Unreachable: r.unasked.Unreachable,
 		},
 	}
 }
@@ -334,16 +326,7 @@ func (r *prefixRead) readPublished(ctx context.Context, from, to segment.Seq) er
 
 // readRecent reads the rest of an open chain. If its owner cannot be asked, the other chains are still read.
 func (r *prefixRead) readRecent(ctx context.Context, from segment.Seq) error {
-	err := r.view.NewRead(r.query(from)).Run(ctx, r.deliver)
-	incomplete, ok := errors.AsType[*chainread.IncompleteError](err)
-	if !ok {
-		return err
-	}
-	r.skipped = append(r.skipped, r.chain.Shard)
-	if incomplete.Unreachable != "" {
-		r.unreachable = append(r.unreachable, incomplete.Unreachable)
-	}
-	return nil
+	return r.unasked.Note(r.view.NewRead(r.query(from)).Run(ctx, r.deliver))
 }
 
 // hold ends a stream at an open transaction.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
@@ -57,7 +58,7 @@ func (s *Session) Streams(ctx context.Context, q StreamQuery, each func(*Stream)
 		return nil, err
 	}
 	if len(pending.Skipped) > 0 && !q.Partial && s.caller.Forwarding != ForwardDone {
-		return nil, ownersNeeded(pending.Skipped)
+		return nil, chainread.OwnersNeeded(pending.Skipped)
 	}
 	return pending.Skipped, s.listStreams(ctx, q, r.Limits, pending.Last, each)
 }
