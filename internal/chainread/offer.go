@@ -43,6 +43,7 @@ type rules struct {
 	before            *txn.View // the outcomes before the current source was read
 	fromOwner         bool      // the current source has applied the rules for transactions
 
+	selectsAll bool // of the source's rows
 	// The stream of the last row of a prefix, and whether it is selected.
 	stream   string
 	selected bool
@@ -56,6 +57,7 @@ func (v *View) rulesOf(q *Query) rules {
 	return rules{
 		minTime: b.MinTime(), maxTime: b.MaxTime(), gaps: q.Watcher.IfGaps(), content: content,
 		hidesTransactions: !q.Raw && (q.Stream == "" || MayBePartition(q.Stream)), commits: v.NewCommits(),
+		selectsAll: q.Prefix == nil || q.Prefix.Has == nil,
 	}
 }
 
@@ -89,7 +91,7 @@ func (r *Read) refreshOutcomes() {
 // offer takes the next row of a source, and delivers it unless a rule hides it. An error ends the round.
 func (r *Read) offer(ctx context.Context, row *Row) error {
 	wanted := r.minTime <= row.Time && row.Time <= r.maxTime
-	isSelected := r.q.Prefix == nil || r.selected && row.Stream == r.stream && r.relayed == nil
+	isSelected := r.selectsAll || r.selected && row.Stream == r.stream && r.relayed == nil
 	if isPlain := isSelected && len(row.Txn) == 0 && r.unverified == nil && r.content == nil; !isPlain {
 		var err error
 		if wanted, err = r.applyRules(ctx, row, wanted); err != nil {
@@ -130,7 +132,7 @@ func (r *Read) applyRules(ctx context.Context, row *Row, inTime bool) (wanted bo
 }
 
 func (r *Read) selects(row *Row) bool {
-	if r.q.Prefix == nil {
+	if r.selectsAll {
 		return true
 	}
 	if row.Stream != r.stream {

@@ -74,7 +74,8 @@ type OpenTransaction struct {
 // streams, which Has must exclude once OnOpen has named them.
 type Prefix struct {
 	Name string // for other writers
-	Has  func(stream string) bool
+	// Has may be nil in a Raw read with NoMirror, for which Scan is enough.
+	Has func(stream string) bool
 
 	// The other fields are optional, and are for a caller that reads many chains.
 

@@ -154,22 +154,23 @@ func (l *searchLane) searchGiven(ctx context.Context, st *searchedStream) error 
 
 func (l *searchLane) searchStream(ctx context.Context, st *searchedStream, to segment.Pos) error {
 	read := streamRange{stream: st.Name, from: st.next, to: to, damaged: l.addDamage}
+	if l.match == nil {
+		return l.readStream(ctx, read, func(row *chainread.Row) bool {
+			l.findings.Searched++
+			l.record(st, row, &Verdict{})
+			return !st.given.done()
+		})
+	}
 	return l.readStream(ctx, read, func(row *chainread.Row) bool {
 		l.test(st, row)
-		return l.match != nil || !st.given.done()
+		return true
 	})
 }
 
 // test must get a stream's rows in order, each once. It runs for every row, and most match nothing.
 func (l *searchLane) test(st *searchedStream, row *chainread.Row) {
-	st.next = posOf(row).Next()
 	l.findings.Searched++
-	if l.match == nil {
-		l.record(st, row, &Verdict{})
-		return
-	}
-	v := l.match(&row.Row, st.isPartition())
-	if st.given != nil || !v.isEmpty() {
+	if v := l.match(&row.Row, st.isPartition()); !v.isEmpty() || st.given != nil {
 		l.record(st, row, &v)
 	}
 }
@@ -257,7 +258,7 @@ func (l *searchLane) searchChain(ctx context.Context, c *chainScan) error {
 
 func (l *searchLane) scanChain(ctx context.Context, c *chainScan) error {
 	q := chainQuery(c.chain.Chain, c.chain.WatermarkSeq+1, c.chain.NextSeq-1)
-	q.Prefix = &chainread.Prefix{Has: c.Has, Scan: c}
+	q.Prefix = &chainread.Prefix{Scan: c}
 	c.ahead = selection.Ahead{Progress: &selection.Progress{Next: q.From.Seq}}
 	defer func() {
 		c.ahead.Close()
@@ -268,7 +269,10 @@ func (l *searchLane) scanChain(ctx context.Context, c *chainScan) error {
 		if st == nil || st.Name != row.Stream {
 			st = l.byName[row.Stream]
 		}
-		l.test(st, row)
+		if st != nil {
+			st.next = posOf(row).Next() // for searchChain
+			l.test(st, row)
+		}
 		return true
 	})
 	return err

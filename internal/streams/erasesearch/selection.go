@@ -36,7 +36,7 @@ type searchedStream struct {
 	restored  bool   // it has rows that an undelete copied
 
 	given *givenRows  // nil without positions or offsets
-	next  segment.Pos // earlier rows were tested
+	next  segment.Pos // where a read of the stream starts
 
 	matched, superseded rowSet
 	uncertain           rowSet
