@@ -53,6 +53,8 @@ type Options struct {
 	// Remote reaches other writers. Without it, requests for their shards fail with
 	// localtier.ErrNotOwner. A reader uses it only to get local rows.
 	Remote Remote
+	// SpareOwners sends a shard's requests and followers to its owner only while that may have local rows.
+	SpareOwners bool
 	// AutoAddress is the address that an automatic writer advertises. It is empty for a static one.
 	AutoAddress string
 	// Reached, if set, keeps a writer unready while it returns an error.

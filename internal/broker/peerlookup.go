@@ -63,6 +63,9 @@ func (p *peers) owner(ctx context.Context, c segment.Chain, maxAge time.Duration
 
 // recentOwner is owner for callers that ask again and again: that there is none is cached too.
 func (p *peers) recentOwner(ctx context.Context, c segment.Chain) string {
+	if p.spares(ctx, c) {
+		return ""
+	}
 	if table := p.owners.Load(); table == nil || time.Since(table.read) >= ownerTTL {
 		l, _ := p.startLookup(ctx, lookupTime)
 		select {
@@ -75,6 +78,12 @@ func (p *peers) recentOwner(ctx context.Context, c segment.Chain) string {
 		return table.addresses[c]
 	}
 	return ""
+}
+
+// spares reports whether Options.SpareOwners keeps requests from a chain's owner now.
+func (p *peers) spares(ctx context.Context, c segment.Chain) bool {
+	rows := p.broker.rows
+	return p.broker.opts.SpareOwners && rows.NeedsNoOwner(rows.ChainOrigin(ctx, c))
 }
 
 // awaitLookup waits for a lookup that began after the call.

@@ -86,11 +86,6 @@ func (s *Session) Origin(ctx context.Context, stream string) Origin {
 	return s.localView().StreamOrigin(ctx, stream)
 }
 
-// ShardOrigin is Origin for a shard.
-func (s *Session) ShardOrigin(ctx context.Context, ref ShardRef) Origin {
-	return s.rows.ChainOrigin(ctx, s.Chain(ref))
-}
-
 // Incomplete returns the origins of all chains whose rows this process may be unable to list,
 // now or later. A listing does not read the mirror.
 func (s *Session) Incomplete(ctx context.Context) (out []Origin, _ error) {

@@ -83,7 +83,7 @@ func (p *peers) deliver(ctx context.Context, caller Caller, d *Delivery) error {
 
 func (p *peers) attempt(ctx context.Context, s *Session, d *Delivery, maxAge time.Duration) (owner string, err error) {
 	c := d.Chain(s)
-	if s.serves(ctx, c) || uint32(c.Shard) >= s.shards || c.Epoch < s.number {
+	if s.serves(ctx, c) || uint32(c.Shard) >= s.shards || c.Epoch < s.number || p.spares(ctx, c) {
 		// A replaced owner can learn of its successor before it stops.
 		if err := d.Local(s); !errors.Is(err, localtier.ErrNotOwner) {
 			return "", err

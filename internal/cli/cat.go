@@ -16,7 +16,6 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/cli/direct"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -117,7 +116,7 @@ func (a *rowCommands) streamReadCommand(cmd *cobra.Command, r *readFlags, tailFl
 
 // cat reads without --server.
 func (a *rowCommands) cat(ctx context.Context, t *tier, stream string, r *readFlags) error {
-	via, err := a.routeIn(ctx, t, &r.caller, 0)
+	via, err := a.routeAsking(ctx, t, &r.caller, 0, r.backend.ownerUse(r.owner))
 	if err != nil {
 		return err
 	}
@@ -136,21 +135,7 @@ func (a *rowCommands) cat(ctx context.Context, t *tier, stream string, r *readFl
 			return err
 		}
 	}
-	want.Published = true // readDirect asks the owner
-	err = a.readDirect(ctx, via, r, directRead{
-		doing: "cat " + printable.Name(stream), origins: direct.OfStream(stream),
-		bucket: func() (broker.Origin, iter.Seq2[broker.Row, error]) { return via.Session.Read(ctx, stream, want) },
-		rest: func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
-			// A seq stays bare after a reshard, because only the owner can tell whether its epoch has reached it.
-			if want.BareFrom.Epoch <= 1 && o.From != client.FromNow && o.After == "" && want.Token == nil && want.From != (segment.Pos{}) {
-				o.From = want.From.String()
-			}
-			if want.BareTo.Seq != 0 {
-				o.To = want.To.String()
-			}
-			return c.Rows(ctx, stream, o)
-		},
-	})
+	err = a.printStream(ctx, via, r, stream, want)
 	if a.readEmptyPartition(r, err) {
 		return nil
 	}
@@ -160,12 +145,28 @@ func (a *rowCommands) cat(ctx context.Context, t *tier, stream string, r *readFl
 	return err
 }
 
+func (a *rowCommands) printStream(ctx context.Context, via *route, r *readFlags, stream string, want broker.Range) error {
+	served := func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
+		return c.Rows(ctx, stream, o)
+	}
+	if err := r.checkStartAtOwner(ctx, via, &want, served); err != nil {
+		return err
+	}
+	if onlyOwnerKnowsOffset := r.offset.value != nil; !r.follow && !onlyOwnerKnowsOffset {
+		_, rows := via.Session.Read(ctx, stream, want)
+		return a.printRead(ctx, via, r, "cat "+printable.Name(stream), rows)
+	}
+	if r.from == "" && r.after == "" && want.From != (segment.Pos{}) { // for --offset or --since
+		r.from = want.From.String()
+	}
+	return a.copyThrough(ctx, via, r, served)
+}
+
 // longOutputBytes is the output after which a larger pipe is worth its share of the user's pipe memory.
 const longOutputBytes = 4 << 20
 
-// printRows returns the last position and the number of rows printed. What was read before an
-// error is printed before the error.
-func (a *rowCommands) printRows(doing string, r *readFlags, rows iter.Seq2[broker.Row, error]) (last coldload.Row, n int, _ error) {
+// printRows prints what was read before an error, and then returns the error.
+func (a *rowCommands) printRows(doing string, r *readFlags, rows iter.Seq2[broker.Row, error]) error {
 	defer func() {
 		if r.filter.NoSeverity() {
 			a.warnNoSeverity()
@@ -176,12 +177,13 @@ func (a *rowCommands) printRows(doing string, r *readFlags, rows iter.Seq2[broke
 	}()
 	out := r.printer(a)
 	verbatim := out.verbatim()
+	var last coldload.Row
 	var lastStream string
 	var printed int64
 	pipe := fileOf(a.out)
 	for row, err := range rows {
 		if err != nil {
-			return last, n, fmt.Errorf("%s: %w", doing, firstOf(r.explainOutdated(err, lastStream, &last), out.flush()))
+			return fmt.Errorf("%s: %w", doing, firstOf(r.explainOutdated(asClientError(err), lastStream, &last), out.flush()))
 		}
 		if verbatim {
 			err = out.line(row.Stream, row.Payload)
@@ -189,18 +191,17 @@ func (a *rowCommands) printRows(doing string, r *readFlags, rows iter.Seq2[broke
 			err = out.row(row.Stream, &coldload.Row{Epoch: row.Epoch, Term: row.Term, Row: row.Row})
 		}
 		if err != nil {
-			return last, n, err
+			return err
 		}
 		last.Epoch, last.Term, last.Seq = row.Epoch, row.Term, row.Seq
 		lastStream = row.Stream
-		n++
 		printed += int64(len(row.Payload))
 		if pipe != nil && printed > longOutputBytes {
 			growPipe(pipe)
 			pipe = nil
 		}
 	}
-	return last, n, out.flush()
+	return out.flush()
 }
 
 // catFrom asks a server.

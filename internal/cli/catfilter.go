@@ -8,7 +8,6 @@ import (
 
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/rowformat"
-	"github.com/strandline/strandline/segment"
 )
 
 // filterFlags select rows by their content.
@@ -17,7 +16,6 @@ type filterFlags struct {
 	where      []string
 
 	filter *rowformat.Filter // nil without the flags
-	passed segment.Token     // the last row that a read in this process has omitted
 }
 
 func (f *filterFlags) registerFilter(flags *pflag.FlagSet) {
@@ -58,7 +56,7 @@ func (f *filterFlags) brokerFilter() *broker.Filter {
 	if f.filter == nil {
 		return nil
 	}
-	return &broker.Filter{NewMatch: f.filter.NewMatch, Passed: func(last segment.Token) { f.passed = last }}
+	return &broker.Filter{NewMatch: f.filter.NewMatch}
 }
 
 // warnNoSeverity prints its warning once per command.

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"errors"
 	"iter"
 	"strconv"
 
@@ -9,7 +8,6 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/cli/direct"
 )
 
 // addCatPrefix lets cat or tail take --prefix instead of a stream.
@@ -54,26 +52,15 @@ func (a *rowCommands) catPrefix(cmd *cobra.Command, prefix string, r *readFlags)
 		return err
 	}
 	defer func() { err = closing(err, t) }()
-	via, err := a.routeIn(ctx, t, &r.caller, 0)
+	via, err := a.routeAsking(ctx, t, &r.caller, 0, r.backend.ownerUse(r.owner || r.follow))
 	if err != nil {
 		return err
 	}
 	defer a.limitMemory(bulkHeap)() // after the broker has sized its buffers
 
 	if r.follow || r.fromEnd {
-		r.owner = r.owner || r.follow // it has new rows first
-		return a.copyThrough(via, r, direct.OfAllShards, rows)
-	}
-	via.PreferOwner = r.owner || !r.backend.cold()
-	if !r.omitsLocalRows() && via.AsksOwner(ctx) { // a running writer serves all of it, because it has the recent rows
-		return a.copyThrough(via, r, direct.OfAllShards, rows)
+		return a.copyThrough(ctx, via, r, rows)
 	}
 	q := broker.PrefixRead{Prefix: prefix, Since: r.since, Until: r.until, Limit: r.limit, Filter: r.brokerFilter(), Published: r.published}
-	if _, _, err = a.printRows("cat --prefix "+strconv.Quote(prefix), r, r.exposed(ctx, t, via.Session.ReadPrefix(ctx, q))); errors.Is(err, broker.ErrUnpublished) {
-		return &exitError{code: exitUnavailable, err: err}
-	}
-	if via.Session.StoppedAtTransaction() {
-		a.warnIncomplete(errStoppedAtTransaction)
-	}
-	return err
+	return a.printRead(ctx, via, r, "cat --prefix "+strconv.Quote(prefix), via.Session.ReadPrefix(ctx, q))
 }

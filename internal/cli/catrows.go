@@ -13,7 +13,7 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/cli/direct"
+	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/segment"
@@ -172,55 +172,29 @@ func (a *rowCommands) readFrom(r *readFlags, rows rowSource) error {
 	return a.copyRows(c, r, rows)
 }
 
-// directRead is a read without --server.
-type directRead struct {
-	doing   string
-	origins direct.Origins
-	// bucket reads the published rows, and rest those that the options select through a client.
-	bucket func() (broker.Origin, iter.Seq2[broker.Row, error])
-	rest   rowSource
+// printRead prints the rows of a read of the route's session.
+func (a *rowCommands) printRead(ctx context.Context, via *route, r *readFlags, doing string, rows iter.Seq2[broker.Row, error]) error {
+	err := a.printRows(doing, r, r.exposed(ctx, via.tier, rows))
+	if via.Session.StoppedAtTransaction() {
+		a.warnIncomplete(errStoppedAtTransaction)
+	}
+	return via.ExplainIncomplete(err)
 }
 
-// readDirect prints the published rows straight from the bucket, which is fastest, and then asks
-// the owner for the rest. The owner serves all of a follow, of a read from an offset that the bucket
-// lacks, and of a read relative to the end if it may have local rows.
-func (a *rowCommands) readDirect(ctx context.Context, via *route, r *readFlags, d directRead) error {
-	if r.follow || r.offset.value != nil {
-		return a.copyThrough(via, r, d.origins, d.rest)
+// asClientError gives the failures of a read that involve an owner the kinds and exit codes that they have with --server.
+func asClientError(err error) error {
+	if _, refused := errors.AsType[*broker.OwnerError](err); refused {
+		return httpapi.ClientError(err)
 	}
-	origin, rows := d.bucket()
-	complete := origin.Complete() || r.omitsLocalRows()
-	if r.fromEnd && !complete {
-		return a.copyThrough(via, r, d.origins, d.rest)
+	if errors.Is(err, broker.ErrUnpublished) {
+		return &exitError{code: exitUnavailable, err: err}
 	}
-	last, n, err := a.printRows(d.doing, r, r.exposed(ctx, via.tier, rows))
-	// The owner may have a stream that the bucket lacks, or that was deleted and appended to again.
-	absent := n == 0 && (errors.Is(err, catalog.ErrNotFound) || errors.Is(err, coldload.ErrDeleted))
-	if complete || err != nil && !absent || n > 0 && n == r.limit {
-		if via.Session.StoppedAtTransaction() {
-			a.warnIncomplete(errStoppedAtTransaction)
-		}
-		return err
-	}
-	return a.copyThrough(via, r, d.origins, func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
-		if last.Pos().Less(r.passed.Pos()) { // the owner need not search the omitted rows again
-			last.Epoch, last.Term, last.Seq = r.passed.Epoch, r.passed.Term, r.passed.Seq
-		}
-		if last.Seq > 0 {
-			o.From, o.After, o.Limit = "", tokenOf(&last), max(o.Limit-n, 0)
-		}
-		return d.rest(c, o)
-	})
+	return err
 }
 
-// copyThrough copies rows out from the owner of some chains, or else from this process.
-func (a *rowCommands) copyThrough(via *route, r *readFlags, origins direct.Origins, rows rowSource) error {
-	via.PreferOwner = r.owner
-	c, err := a.readClient(via, &r.backend, origins)
-	if err != nil {
-		return err
-	}
-	return via.ExplainIncomplete(a.copyRows(c, r, rows))
+// copyThrough is readFrom with this process as the server. It is for follows, which the client resumes after a failure.
+func (a *rowCommands) copyThrough(ctx context.Context, via *route, r *readFlags, rows rowSource) error {
+	return via.Read(ctx, func(c *client.Client) error { return a.copyRows(c, r, rows) })
 }
 
 // exposed adds the offsets, keys and headers of partitions to rows from the bucket, if they are printed.
@@ -239,7 +213,7 @@ func (r *readFlags) exposed(ctx context.Context, t *tier, rows iter.Seq2[broker.
 }
 
 func (a *rowCommands) copyRows(c *client.Client, r *readFlags, rows rowSource) error {
-	o := client.ReadOptions{Follow: r.follow, Owner: r.owner, Published: r.published, Since: r.since, Until: r.until, Limit: r.limit, Tail: r.tail}
+	o := client.ReadOptions{Follow: r.follow, Owner: r.owner && r.server != "", Published: r.published, Since: r.since, Until: r.until, Limit: r.limit, Tail: r.tail}
 	o.Contains, o.Severity = r.conditions.Contains, r.conditions.Severity
 	if len(r.conditions.Where) > 0 {
 		o.Where = &client.FieldFilter{Values: r.conditions.Where, All: r.conditions.All, Any: r.conditions.Any}

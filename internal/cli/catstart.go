@@ -75,3 +75,20 @@ func (r *readFlags) seekOffset(ctx context.Context, s *broker.Session, stream st
 func tokenOf(row *coldload.Row) string {
 	return (&client.Row{Epoch: row.Epoch, Term: row.Term, Row: row.Row}).Position()
 }
+
+// checkStartAtOwner refuses a start that would skip rows because the shard has not reached it. While there
+// may be local rows, only their owner can tell, and the broker requests them by position alone.
+func (r *readFlags) checkStartAtOwner(ctx context.Context, via *route, want *broker.Range, rows rowSource) error {
+	mayBeOfEarlierEpoch := want.BareFrom.Epoch > 1
+	if !want.Resumed && !mayBeOfEarlierEpoch || r.omitsLocalRows() {
+		return nil
+	}
+	return via.Read(ctx, func(c *client.Client) error {
+		for _, err := range rows(c, client.ReadOptions{From: r.start(), After: r.after, Limit: 1}) {
+			if errors.Is(err, client.ErrInvalid) { // the read reports other failures itself
+				return err
+			}
+		}
+		return nil
+	})
+}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/cli/direct"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/streams/streamops"
 )
@@ -39,7 +39,7 @@ func (a *rowCommands) consumePrefix(ctx context.Context, tg target, prefix strin
 	}
 	r.streams, r.byPrefix = true, true
 	o.Warn = func(err error) { fmt.Fprintln(a.err, "strandline: warning:", err) }
-	return r.watched(ctx, a.withAllShards(ctx, tg, r.follow, func(c *client.Client) error {
+	return r.watched(ctx, a.withWholePrefix(ctx, tg, r.follow, func(c *client.Client) error {
 		out := r.printer(a)
 		return c.ConsumePrefix(ctx, prefix, o, func(rows []client.Row) error {
 			_, err := out.batch(rows)
@@ -48,12 +48,20 @@ func (a *rowCommands) consumePrefix(ctx context.Context, tg target, prefix strin
 	}))
 }
 
-// withAllShards runs a request that reads every shard and changes a cursor. A running writer serves it if
-// the catalog lacks rows, or if preferOwner is set.
-func (a *rowCommands) withAllShards(ctx context.Context, tg target, preferOwner bool, f request) error {
+// withWholePrefix is withReader for a cursor on a prefix. An owner omits the streams that a limited token
+// does not cover, and the cursor would pass their rows. So a writer must serve such a token, and check it.
+func (a *rowCommands) withWholePrefix(ctx context.Context, tg target, preferOwner bool, f request) error {
+	tg.owners = tg.backend.ownerUse(preferOwner)
 	return a.withRoute(ctx, tg, node.ModeWrite, f, func(via *route) error {
-		via.PreferOwner = via.PreferOwner || preferOwner
-		return via.ExplainIncomplete(f.on(a.readClient(via, tg.backend, direct.OfAllShards)))
+		writer, limited, err := via.Writer(ctx, "")
+		if err != nil {
+			return err
+		}
+		if limited {
+			return asked(f.on(a.newClientWith(writer, &tg.at.caller, cmp.Or(tg.patience, commandPatience))))
+		}
+		via.RefuseLimited = true // a writer may start later
+		return via.Read(ctx, f)
 	})
 }
 
@@ -67,7 +75,7 @@ func (a *rowCommands) resetPrefixCursor(ctx context.Context, tg target, id prefi
 	if to != "start" && to != "end" && to != client.FromNow {
 		return usage("--to %q: a prefix cursor has a position in each shard, so use start or end", to)
 	}
-	return a.withAllShards(ctx, tg, false, func(c *client.Client) error {
+	return a.withReader(ctx, tg, node.ModeWrite, func(c *client.Client) error {
 		if err := c.ResetPrefixCursor(ctx, id.Prefix, id.Name, to); err != nil {
 			return err
 		}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/cli/direct"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
@@ -56,7 +55,7 @@ func (a *rowCommands) consumeCommand() *cobra.Command {
 		if err := (streamops.CursorID{Stream: stream, Name: *name}).Check(); err != nil {
 			return err
 		}
-		err := a.withReader(ctx, tg, node.ModeWrite, direct.OfStream(stream), func(c *client.Client) error {
+		err := a.withReader(ctx, tg, node.ModeWrite, func(c *client.Client) error {
 			out := r.printer(a)
 			return c.Consume(ctx, stream, client.ConsumeOptions{Name: *name, Limit: r.limit, Follow: r.follow}, func(rows []client.Row) error {
 				n, err := out.batch(rows)
@@ -109,15 +108,15 @@ func (a *rowCommands) cursorsLs() *cobra.Command {
 	tg := newTarget(cmd.Flags())
 	prefix := cmd.Flags().String("prefix", "", "list only the cursors on prefixes and streams that start with this text")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		stream, origins := "", direct.Origins(direct.OfAllStreams)
+		stream := ""
 		byPrefix := a.typed(cmd, "prefix")
 		if byPrefix && len(args) > 0 {
 			return usage("use either STREAM or --prefix; usage: %s", cmd.UseLine())
 		}
 		if len(args) > 0 {
-			stream, origins = args[0], direct.OfStream(args[0])
+			stream = args[0]
 		}
-		return a.withReader(cmd.Context(), tg, node.ModeRead, origins, func(c *client.Client) error {
+		return a.withWriter(cmd.Context(), tg, stream, func(c *client.Client) error {
 			cursors, err := c.Cursors(cmd.Context(), stream)
 			if err != nil {
 				return err

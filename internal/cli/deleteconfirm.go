@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/cli/direct"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
@@ -23,7 +22,7 @@ func (a *deleteCommands) confirmStreamDelete(ctx context.Context, tg target, str
 		return err
 	}
 	var size deleteSize
-	err := a.withReader(ctx, tg, node.ModeRead, direct.OfStream(stream), func(c *client.Client) error {
+	err := a.withReader(ctx, tg, node.ModeRead, func(c *client.Client) error {
 		if err := refuseProtected(ctx, c, stream); err != nil {
 			return err
 		}
@@ -48,7 +47,7 @@ func (a *deleteCommands) showPrefixSize(ctx context.Context, tg target, prefix s
 	if !a.interactive() {
 		return nil
 	}
-	return a.withReader(ctx, tg, node.ModeRead, direct.OfAllStreams, func(c *client.Client) error {
+	return a.withReader(ctx, tg, node.ModeRead, func(c *client.Client) error {
 		size := measurePrefix(ctx, c, prefix)
 		fmt.Fprintf(a.err, "The prefix has %s.\n", size.text("row"))
 		return nil
@@ -61,7 +60,7 @@ func (a *kafkaCommands) confirmTopicDelete(ctx context.Context, tg target, name 
 		return nil
 	}
 	var contents string
-	err := a.withReader(ctx, tg, node.ModeRead, direct.OfAllStreams, func(c *client.Client) (err error) {
+	err := a.withWriter(ctx, tg, "", func(c *client.Client) (err error) {
 		contents, err = topicContents(ctx, c, name)
 		return err
 	})

@@ -13,7 +13,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/cli/direct"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/internal/streams/streamops"
@@ -176,7 +175,7 @@ func (a *deleteCommands) confirmTrimAtDate(ctx context.Context, tg target, yes b
 // mayStartBefore reads only the first row, because a count by timestamp would download all that are due.
 func (a *deleteCommands) mayStartBefore(ctx context.Context, tg target, stream string, t time.Time) bool {
 	older := false
-	err := a.withReader(ctx, tg, node.ModeRead, direct.OfStream(stream), func(c *client.Client) error {
+	err := a.withReader(ctx, tg, node.ModeRead, func(c *client.Client) error {
 		for row, err := range c.Rows(ctx, stream, client.ReadOptions{Limit: 1}) {
 			if err != nil {
 				return err

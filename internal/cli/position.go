@@ -72,7 +72,7 @@ func (r *readFlags) rangeIn(tops []catalog.Topology, epoch segment.Epoch) (broke
 	}
 	want := broker.Range{
 		From: from.Pos, Token: from.Token, To: to.Pos, Limit: r.limit, Since: r.since, Until: r.until, FromEnd: r.fromEnd, Tail: r.tail,
-		BareFrom: from.BareSeq(), BareTo: to.BareEnd(), Filter: r.brokerFilter(),
+		BareFrom: from.BareSeq(), BareTo: to.BareEnd(), Filter: r.brokerFilter(), Published: r.published,
 	}
 	if err != nil || r.after == "" {
 		return want, err

@@ -9,7 +9,6 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/cli/direct"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -52,7 +51,7 @@ func (a *rowCommands) scanCommand() *cobra.Command {
 }
 
 func (a *rowCommands) scan(ctx context.Context, t *tier, chain segment.Chain, r *readFlags) error {
-	via, err := a.routeIn(ctx, t, &r.caller, chain.Epoch)
+	via, err := a.routeAsking(ctx, t, &r.caller, chain.Epoch, r.backend.ownerUse(r.owner))
 	if err != nil {
 		return err
 	}
@@ -73,14 +72,15 @@ func (a *rowCommands) scan(ctx context.Context, t *tier, chain segment.Chain, r 
 			return usage("position %s is from another epoch than the shard's (%d): set --epoch", p, chain.Epoch)
 		}
 	}
-	want.Published = true // readDirect asks the owner
-	return a.readDirect(ctx, via, r, directRead{
-		doing: fmt.Sprintf("scan shard %d", chain.Shard), origins: direct.OfChain(chain),
-		bucket: func() (broker.Origin, iter.Seq2[broker.Row, error]) {
-			return via.Session.ReadShard(ctx, broker.ShardRef{Shard: chain.Shard}, want)
-		},
-		rest: func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
-			return c.ShardRows(ctx, chain, o)
-		},
-	})
+	served := func(c *client.Client, o client.ReadOptions) iter.Seq2[client.Row, error] {
+		return c.ShardRows(ctx, chain, o)
+	}
+	if err := r.checkStartAtOwner(ctx, via, &want, served); err != nil {
+		return err
+	}
+	if r.follow {
+		return a.copyThrough(ctx, via, r, served)
+	}
+	_, rows := via.Session.ReadShard(ctx, broker.ShardRef{Shard: chain.Shard}, want)
+	return a.printRead(ctx, via, r, fmt.Sprintf("scan shard %d", chain.Shard), rows)
 }

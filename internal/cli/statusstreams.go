@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/client"
-	"github.com/strandline/strandline/internal/cli/direct"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/server/health"
 )
@@ -30,7 +29,7 @@ func (a *diagnoseCommands) countNewStreams(ctx context.Context, tg target, repor
 	defer cancel()
 	quiet := &app{streams: streams{err: io.Discard}, logLevel: a.logLevel} // status has printed any warning
 	var count int64
-	err := quiet.withReader(ctx, tg, node.ModeRead, direct.OfAllStreams, func(c *client.Client) error {
+	err := quiet.withReader(ctx, tg, node.ModeRead, func(c *client.Client) error {
 		for s, err := range c.ListStreams(ctx, client.ListOptions{}) {
 			if err != nil {
 				return err

@@ -10,7 +10,6 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/cli/direct"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/segment"
 )
@@ -64,7 +63,7 @@ func (a *rowCommands) streamsCommand() *cobra.Command {
 			if published {
 				return a.withTarget(cmd.Context(), tg, node.ModeRead, list)
 			}
-			return a.withReader(cmd.Context(), tg, node.ModeRead, direct.OfAllStreams, list)
+			return a.withReader(cmd.Context(), tg, node.ModeRead, list)
 		},
 	}
 	b.register(cmd.Flags())

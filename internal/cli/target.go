@@ -28,7 +28,31 @@ type target struct {
 	at      *clientFlags
 
 	patience time.Duration // with an unreachable server; 0 is commandPatience
+	owners   ownerUse
 }
+
+// ownerUse is when a command's broker asks a shard's running owner.
+type ownerUse int
+
+const (
+	neverAsk    ownerUse = iota
+	askIfNeeded          // while it may have local rows
+	askAlways            // because it has new rows first
+)
+
+// ownerUse is that of a read. With a data directory it prefers the owner, which is on this machine.
+func (b *backendFlags) ownerUse(preferOwner bool) ownerUse {
+	switch {
+	case b.source.indexed():
+		return neverAsk
+	case preferOwner || !b.cold():
+		return askAlways
+	}
+	return askIfNeeded
+}
+
+// commandHold is how long a command's read waits for a shard that is moving. Somebody waits at a terminal.
+const commandHold = 3 * time.Second
 
 func newTarget(f *pflag.FlagSet) target {
 	t := target{backend: &backendFlags{}, at: &clientFlags{}}
@@ -46,6 +70,11 @@ type route struct {
 
 // routeIn returns the route for an epoch; 0 is the newest.
 func (a *app) routeIn(ctx context.Context, t *tier, caller *callerFlags, epoch segment.Epoch) (*route, error) {
+	return a.routeAsking(ctx, t, caller, epoch, neverAsk)
+}
+
+// routeAsking is routeIn for a command that reads.
+func (a *app) routeAsking(ctx context.Context, t *tier, caller *callerFlags, epoch segment.Epoch, owners ownerUse) (*route, error) {
 	tops, err := t.Catalog.Topologies(ctx)
 	if err != nil {
 		return nil, err
@@ -54,19 +83,33 @@ func (a *app) routeIn(ctx context.Context, t *tier, caller *callerFlags, epoch s
 	if err != nil {
 		return nil, err
 	}
-	b, err := broker.New(t.Node, broker.RoleCommand, broker.Options{LocalUser: journal.LocalUser()})
+	router := a.newRouter(t, caller)
+	router.PreferOwner = owners == askAlways
+	o := broker.Options{LocalUser: journal.LocalUser()}
+	if owners != neverAsk {
+		o.Remote, o.SpareOwners, o.Hold = router.Remote(t.Deployment), owners == askIfNeeded, commandHold
+	}
+	b, err := broker.New(t.Node, broker.RoleCommand, o)
 	if err != nil {
 		return nil, err
 	}
 	b.Serve(nil, top)
+	router.Session = b.As(broker.Caller{})
+	return &route{tier: t, tops: tops, Router: router}, nil
+}
+
+func (a *app) newRouter(t *tier, caller *callerFlags) *direct.Router {
 	patience := followPatience
 	if t.index != nil {
 		patience = bucketindex.ClientPatience
 	}
-	return &route{tier: t, tops: tops, Router: &direct.Router{
-		Session: b.As(broker.Caller{}), Caller: func() (client.Config, error) { return a.clientConfig(caller) },
+	return &direct.Router{
+		Caller:   sync.OnceValues(func() (client.Config, error) { return a.clientConfig(caller) }),
 		Warnings: a.clientWarnings(), Explain: asked, TokenHint: "set --token-from or " + tokenVariable, Patience: patience, FixedSnapshot: t.index != nil,
-	}}, nil
+		WarnLimited: sync.OnceFunc(func() {
+			fmt.Fprintln(a.err, "strandline: warning: the token is limited, so the running writer omits other streams and cursors; to see all, use a token without limits")
+		}),
+	}
 }
 
 // request is a command's use of a client.
@@ -89,7 +132,7 @@ func (a *app) withRoute(ctx context.Context, tg target, mode node.Mode, atServer
 		return err
 	}
 	defer func() { err = closing(err, t) }()
-	via, err := a.routeIn(ctx, t, &tg.at.caller, 0)
+	via, err := a.routeAsking(ctx, t, &tg.at.caller, 0, tg.owners)
 	if err != nil {
 		return err
 	}
@@ -102,21 +145,18 @@ func (a *app) withTarget(ctx context.Context, tg target, mode node.Mode, f reque
 }
 
 // withReader is withTarget for a command that should see unpublished rows.
-func (a *app) withReader(ctx context.Context, tg target, mode node.Mode, origins direct.Origins, f request) error {
-	return a.withRoute(ctx, tg, mode, f, func(via *route) error {
-		return via.ExplainIncomplete(f.on(a.readClient(via, tg.backend, origins)))
-	})
+func (a *app) withReader(ctx context.Context, tg target, mode node.Mode, f request) error {
+	tg.owners = tg.backend.ownerUse(false)
+	return a.withRoute(ctx, tg, mode, f, func(via *route) error { return via.Read(ctx, f) })
 }
 
-// readClient returns a client for reads. With a data directory it prefers the owner, which is on this machine.
-func (a *app) readClient(via *route, b *backendFlags, origins direct.Origins) (*client.Client, error) {
-	if b.source.indexed() {
-		return via.Local()
-	}
-	via.PreferOwner = via.PreferOwner || !b.cold()
-	return via.Reader(origins, sync.OnceFunc(func() {
-		fmt.Fprintln(a.err, "strandline: warning: the token is limited, so the running writer omits other streams and cursors; to see all, use a token without limits")
-	}))
+// withWriter is withTarget for a description that only a running writer can complete. That is the owner
+// of the stream, or of any shard if it is empty. f may run twice, so it must print nothing before its last request.
+func (a *app) withWriter(ctx context.Context, tg target, stream string, f request) error {
+	return a.withRoute(ctx, tg, node.ModeRead, f, func(via *route) error {
+		via.PreferOwner = tg.backend.ownerUse(false) == askAlways
+		return via.Describe(ctx, stream, f)
+	})
 }
 
 // withStreamOwner is withTarget for an admin request that the running owner of a stream should serve,

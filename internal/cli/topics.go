@@ -17,7 +17,6 @@ import (
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/broker"
-	"github.com/strandline/strandline/internal/cli/direct"
 	"github.com/strandline/strandline/internal/kafka/stored/importwire"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/topics"
@@ -202,7 +201,7 @@ func (a *kafkaCommands) topicsDescribe() *cobra.Command {
 	}
 	tg := newTarget(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.withReader(cmd.Context(), tg, node.ModeRead, direct.OfAllStreams, func(c *client.Client) error {
+		return a.withWriter(cmd.Context(), tg, "", func(c *client.Client) error {
 			t, err := c.DescribeTopic(cmd.Context(), args[0])
 			if err != nil {
 				return err

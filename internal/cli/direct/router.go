@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -28,16 +29,21 @@ const (
 type Router struct {
 	Session   *broker.Session               // of a broker with RoleCommand
 	Caller    func() (client.Config, error) // loads the credentials for calls to writers
-	Warnings  client.Config                 // has the callbacks for the client from Local
+	Warnings  client.Config                 // has the callbacks for the clients of this process
 	Explain   func(error) error             // adds the next step to a failed call
 	TokenHint string                        // how the user supplies a token
-	Patience  time.Duration                 // of the clients from Local and Reader
+	Patience  time.Duration                 // of the clients of this process
 	// FixedSnapshot means that the catalog never changes; see httpapi.NoRetry.
 	FixedSnapshot bool
-	// PreferOwner makes Reader ask a running owner even if it has no local rows.
+	// PreferOwner means that a running owner is asked even if it has no local rows.
 	PreferOwner bool
+	// WarnLimited reports that a writer has omitted what the token does not cover. RefuseLimited does not
+	// ask such a writer instead.
+	WarnLimited   func()
+	RefuseLimited bool
 
-	unasked atomic.Pointer[error] // see ExplainIncomplete
+	probes  sync.Map                // of *probeResult, by address
+	unasked atomic.Pointer[failure] // see ExplainIncomplete
 }
 
 func (r *Router) local() http.RoundTripper {
@@ -49,10 +55,12 @@ func (r *Router) local() http.RoundTripper {
 }
 
 // Local returns a client that uses only the catalog and bucket.
-func (r *Router) Local() (*client.Client, error) {
+func (r *Router) Local() (*client.Client, error) { return r.newClient(localURL, r.local(), r.Patience) }
+
+func (r *Router) newClient(address string, transport http.RoundTripper, patience time.Duration) (*client.Client, error) {
 	cfg := r.Warnings
-	cfg.URL, cfg.HTTP = localURL, &http.Client{Transport: r.local()}
-	cfg.Patience, cfg.PartitionTxn = r.Patience, httpapi.ExplicitTxn
+	cfg.URL, cfg.HTTP = address, &http.Client{Transport: transport}
+	cfg.Patience, cfg.PartitionTxn = patience, httpapi.ExplicitTxn
 	return client.New(cfg)
 }
 
@@ -115,6 +123,21 @@ func (r *Router) explainUnanswered(err error) error {
 	return r.Explain(err)
 }
 
+// authorize adds the command's token to a request, if it has one.
+func authorize(req *http.Request, cfg *client.Config) error {
+	if cfg.Token == nil {
+		return nil
+	}
+	token, err := cfg.Token(req.Context())
+	if err != nil {
+		return CredentialsError{err}
+	}
+	if token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
+	}
+	return nil
+}
+
 // probe checks that a writer responds in time and accepts the token. After a crash, a server of
 // another deployment may be listening at its address. With the read scope, it also reports a limited token.
 func (r *Router) probe(ctx context.Context, cfg client.Config, address, scope string) (limited bool, _ error) {
@@ -124,12 +147,8 @@ func (r *Router) probe(ctx context.Context, cfg client.Config, address, scope st
 	if err != nil {
 		return false, err
 	}
-	if cfg.Token != nil {
-		if token, err := cfg.Token(ctx); err != nil {
-			return false, CredentialsError{err}
-		} else if token != "" {
-			req.Header.Set("Authorization", "Bearer "+token)
-		}
+	if err := authorize(req, &cfg); err != nil {
+		return false, err
 	}
 	resp, err := cfg.HTTP.Transport.RoundTrip(req)
 	if err != nil {

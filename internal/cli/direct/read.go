@@ -1,0 +1,111 @@
+package direct
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/httpapi"
+)
+
+// epochPoll is how soon a command that waits for rows notices a reshard.
+const epochPoll = time.Second
+
+// Read runs f with a client of this process, which serves it like a writer without a shard: the broker
+// gets unpublished rows from their owners, and forwards the requests of a stream's cursor.
+func (r *Router) Read(ctx context.Context, f func(*client.Client) error) error {
+	remote, asksOwners := r.Session.Options().Remote.(*httpapi.Remote)
+	transport := r.local()
+	if asksOwners {
+		if _, err := r.Caller(); err != nil {
+			return err
+		}
+		routes := httpapi.Handler(httpapi.Deps{Broker: r.Session.Broker, Remote: remote})
+		transport = forwarding{here: httpapi.InProcess{Handler: routes}, writers: remote.Transport}
+		defer r.watchEpoch(ctx)()
+	}
+	c, err := r.newClient(localURL, transport, r.Patience)
+	if err != nil {
+		return err
+	}
+	return r.ExplainIncomplete(f(c))
+}
+
+// forwarding lets this process forward requests, which a client declines by default. The client
+// goes to a writer itself only if it is referred there, as for a Kafka offset that is not uploaded.
+type forwarding struct{ here, writers http.RoundTripper }
+
+func (t forwarding) RoundTrip(req *http.Request) (*http.Response, error) {
+	if addressOf(req.URL) != localURL {
+		return t.writers.RoundTrip(req)
+	}
+	req = req.Clone(req.Context())
+	req.Header.Del("Strandline-Forward")
+	return t.here.RoundTrip(req)
+}
+
+// watchEpoch keeps the broker in the newest epoch.
+func (r *Router) watchEpoch(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
+		wakeup.Poll{Every: epochPoll}.Repeat(ctx, func() {
+			_ = r.Session.Refresh(ctx) // the read reports a catalog failure itself
+		})
+	})
+	return func() { cancel(); watcher.Wait() }
+}
+
+// Writer returns the address of a running writer that accepts the token, or "". It is the owner of the
+// stream, or of any shard if that is empty. Unless PreferOwner is set, it must be one that may have local rows.
+func (r *Router) Writer(ctx context.Context, stream string) (address string, limited bool, err error) {
+	if _, err := r.Caller(); err != nil {
+		return "", false, err
+	}
+	var origins []broker.Origin
+	if stream != "" {
+		origins = append(origins, r.Session.Origin(ctx, stream))
+	} else if origins, err = r.Session.Incomplete(ctx); err != nil {
+		return "", false, err
+	}
+	tried := map[string]bool{"": true}
+	for _, o := range origins {
+		address := strings.TrimSuffix(o.Owner, "/")
+		wanted := r.PreferOwner || !o.Complete()
+		if !wanted || !o.Leased || tried[address] {
+			continue
+		}
+		tried[address] = true
+		if limited, err := r.probeForRead(ctx, address); err == nil {
+			return address, limited, nil
+		}
+	}
+	return "", false, nil
+}
+
+// Describe runs f at Writer, and otherwise in this process. It is for lags, offsets and the members
+// of groups, which a broker does not request from other writers. f may run twice.
+func (r *Router) Describe(ctx context.Context, stream string, f func(*client.Client) error) error {
+	address, _, err := r.Writer(ctx, stream)
+	if err != nil {
+		return err
+	}
+	if address == "" {
+		return r.Read(ctx, f)
+	}
+	const askOnce = -1
+	c, err := r.newClient(address, toWriters{r}, askOnce)
+	if err != nil {
+		return err
+	}
+	if err := f(c); !errors.Is(err, client.ErrUnreachable) {
+		return err
+	}
+	return r.Read(ctx, f)
+}
