@@ -95,13 +95,20 @@ func (s *Session) checkBareShard(ctx context.Context, ref ShardRef, r Range) err
 
 func epochOption(e segment.Epoch) string { return fmt.Sprintf("--epoch %d (HTTP: epoch=%[1]d)", e) }
 
-// NoSuchShardText explains that a chain is not among the shards of its epoch.
-func NoSuchShardText(c segment.Chain, shards uint32) string {
-	text := fmt.Sprintf("shard %d: epoch %d has the shards 0 to %d", c.Shard, c.Epoch, shards-1)
-	if c.Epoch > 1 {
-		text += "; for a shard of an earlier epoch, see strandline topology show, and use --epoch (HTTP: epoch=)"
+// checkShardExists returns ErrInvalid unless a chain is among the shards of its epoch.
+func (e *epoch) checkShardExists(ctx context.Context, c segment.Chain) error {
+	shards, err := e.shardsIn(ctx, c.Epoch)
+	if err != nil {
+		return err
 	}
-	return text
+	if uint32(c.Shard) < shards {
+		return nil
+	}
+	advice := ""
+	if e.number > 1 {
+		advice = "; for a shard of another epoch, see strandline topology show, and use --epoch (HTTP: epoch=)"
+	}
+	return fmt.Errorf("%w: there is no shard %d: epoch %d has the shards 0 to %d%s", ErrInvalid, c.Shard, c.Epoch, shards-1, advice)
 }
 
 // assumedEpoch is a request that names no epoch.

@@ -68,7 +68,10 @@ func (s *Session) checkShardRead(ctx context.Context, c segment.Chain, r *Range)
 	if err := cmp.Or(s.Authorize(access.View), checkWithin(r, c)); err != nil {
 		return err
 	}
-	return s.checkUndoneInShard(ctx, c.Shard, lastSeen(r.From, r.Token))
+	if err := s.checkUndoneInShard(ctx, c.Shard, lastSeen(r.From, r.Token)); err != nil {
+		return err
+	}
+	return s.checkShardExists(ctx, c)
 }
 
 func checkWithin(r *Range, c segment.Chain) error {

@@ -46,8 +46,11 @@ func TestBarePositionsAreRefusedAfterAReshard(t *testing.T) {
 	up := startUp(t, dir, "--segment-age", "1h")
 	served := func(args string) result { return cli(t, "", with(strings.Fields(args), "--server", up.url)...) }
 	cli(t, "d\n", "append", "s", "--server", up.url).want(t, exitOK)
-	served("scan 5").want(t, exitFailed, "--epoch", "no-such-stream")
+	served("scan 5").want(t, exitUsage, "invalid-request")
 	for _, read := range []func(string) result{direct, served} {
+		read("scan 5").want(t, exitUsage, "no shard 5", "--epoch")
+		read("scan 5 --follow").want(t, exitUsage, "no shard 5", "--epoch")
+		read("scan 5 --epoch 1").want(t, exitUsage, "no shard 5")
 		read("cat s --from 3 --follow").want(t, exitUsage, "1.3")
 		read("scan 0 --follow --limit 1").want(t, exitUsage, "--epoch 1")
 		read("scan 0 --epoch 2 --follow --limit 1").want(t, exitOK, "s\td")

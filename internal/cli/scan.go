@@ -64,9 +64,6 @@ func (a *rowCommands) scan(ctx context.Context, t *tier, chain segment.Chain, r 
 	if err := via.Session.CheckShardEpoch(ctx, given, want); err != nil {
 		return err
 	}
-	if uint32(chain.Shard) >= via.Session.Shards() {
-		return usage("%s", broker.NoSuchShardText(chain, via.Session.Shards()))
-	}
 	for _, p := range []segment.Pos{want.From, want.To} {
 		if p != (segment.Pos{}) && p.Epoch != chain.Epoch {
 			return usage("position %s is from another epoch than the shard's (%d): set --epoch", p, chain.Epoch)

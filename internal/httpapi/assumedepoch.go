@@ -1,13 +1,9 @@
 package httpapi
 
 import (
-	"errors"
-	"fmt"
-	"iter"
 	"net/http"
 	"strconv"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/segment"
 )
@@ -35,21 +31,6 @@ func checkShardEpoch(w http.ResponseWriter, r *http.Request, session *broker.Ses
 		noteAssumedEpoch(w, session.Epoch())
 	}
 	return session.CheckShardEpoch(r.Context(), ref, rows)
-}
-
-// explainMissingShard replaces the catalog's error for a shard that the current epoch lacks.
-func explainMissingShard(session *broker.Session, c segment.Chain, rows iter.Seq2[broker.Row, error]) iter.Seq2[broker.Row, error] {
-	if c.Epoch != session.Epoch() || uint32(c.Shard) < session.Shards() {
-		return rows
-	}
-	return func(yield func(broker.Row, error) bool) {
-		rows(func(row broker.Row, err error) bool {
-			if errors.Is(err, catalog.ErrNotFound) {
-				err = fmt.Errorf("%w: %s", catalog.ErrNotFound, broker.NoSuchShardText(c, session.Shards()))
-			}
-			return yield(row, err)
-		})
-	}
 }
 
 func noteAssumedEpoch(w http.ResponseWriter, epoch segment.Epoch) {

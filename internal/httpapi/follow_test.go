@@ -335,7 +335,7 @@ func TestFollowShard(t *testing.T) {
 			t.Errorf("follower %d: %+v, %v", i, p, err)
 		}
 	}
-	if _, p, err := followed(t.Context(), s.other.URL, "/v1/shards/9/rows", nil, false); err != nil || p == nil || p.Status != http.StatusNotFound {
+	if _, p, err := followed(t.Context(), s.other.URL, "/v1/shards/9/rows", nil, false); err != nil || p == nil || p.Code != "invalid-request" {
 		t.Errorf("a shard that is none: %+v, %v", p, err)
 	}
 }

@@ -61,7 +61,7 @@ func (s *server) shardRows(w http.ResponseWriter, r *http.Request, session *brok
 	s.reading(func(w http.ResponseWriter, r *http.Request) {
 		origin, rows := session.ReadShard(r.Context(), ref, b.Range)
 		setOrigin(w, origin)
-		s.sendRows(w, r, session, &b, explainMissingShard(session, session.Chain(ref), rows))
+		s.sendRows(w, r, session, &b, rows)
 	}).ServeHTTP(w, r)
 	return nil
 }

@@ -280,7 +280,6 @@ func TestProducers(t *testing.T) {
 func TestServedBy(t *testing.T) {
 	for target, want := range map[string][2]string{
 		"/v1/shards/0/rows":         {"owner_resident", "5"},
-		"/v1/shards/1/rows":         {"non_owner_cold_load", ""},
 		"/v1/shards/0/rows?epoch=2": {"non_owner_cold_load", ""},
 		"/v1/streams/s/rows":        {"owner_resident", "5"},
 	} {
@@ -292,5 +291,10 @@ func TestServedBy(t *testing.T) {
 	rec, _ := do(t, handler(nil, &bucket{looks: [][]segment.Seq{{1}}}), "GET", "/v1/streams/s/rows", "", nil)
 	if got := rec.Header().Get("Strandline-Served-By"); got != "non_owner_cold_load" {
 		t.Errorf("without a writer: %q", got)
+	}
+	b := &bucket{looks: [][]segment.Seq{{}}}
+	rec, _ = do(t, handlerOf(setup{Writer: &writer{}, Reader: b, Catalog: b, Epoch: 1, Shards: 2}), "GET", "/v1/shards/1/rows", "", nil)
+	if h := rec.Header(); rec.Code != 200 || h.Get("Strandline-Served-By") != "non_owner_cold_load" || h.Get("Strandline-Term") != "" {
+		t.Errorf("another writer's shard: %d %v", rec.Code, h)
 	}
 }
