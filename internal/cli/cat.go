@@ -97,7 +97,7 @@ func (a *rowCommands) streamReadCommand(cmd *cobra.Command, r *readFlags, tailFl
 			return err
 		}
 		if r.server != "" {
-			return r.watched(cmd.Context(), a.catFrom(cmd.Context(), args[0], r))
+			return r.watched(cmd.Context(), namingOnce(args[0], a.catFrom(cmd.Context(), args[0], r)))
 		}
 		if !r.follow {
 			r.backend.stream = args[0]
@@ -108,10 +108,21 @@ func (a *rowCommands) streamReadCommand(cmd *cobra.Command, r *readFlags, tailFl
 			return err
 		}
 		defer func() { err = closing(err, t) }()
-		return r.watched(cmd.Context(), a.cat(cmd.Context(), t, args[0], r))
+		return r.watched(cmd.Context(), namingOnce(args[0], a.cat(cmd.Context(), t, args[0], r)))
 	}
 	r.register(cmd.Flags())
 	return cmd
+}
+
+// namingOnce drops the operation from an error about deleted rows, which names the stream itself.
+func namingOnce(stream string, err error) error {
+	if !broker.IsAny(err, coldload.ErrDeleted, coldload.ErrTrimmed, client.ErrDeleted, client.ErrTrimmed) {
+		return err
+	}
+	if cause := errors.Unwrap(err); cause != nil && strings.HasPrefix(cause.Error(), fmt.Sprintf("stream %q", stream)) {
+		return cause
+	}
+	return err
 }
 
 // cat reads without --server.

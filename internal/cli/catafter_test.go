@@ -41,6 +41,8 @@ func TestCatAfterAndOffset(t *testing.T) {
 	for _, target := range []string{server, local} {
 		run(cat+"--offset 2"+target).wantOut(t, "c a b c")
 		run(cat+"--offset 5"+target).wantOut(t, "c")
+		run(cat+"--offset 4 --contains c"+target).wantOut(t, "c")
+		run(cat+"--offset 5 --follow --limit 1"+target).wantOut(t, "c")
 		run(cat+"--offset 7"+target).want(t, exitUsage, "next offset, 6")
 		run(cat+"--offset 1"+target).want(t, exitFailed, "first offset, 2")
 		run(cat+"--after 1.1"+target).want(t, exitFailed, "1.3")

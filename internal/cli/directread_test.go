@@ -210,3 +210,75 @@ func TestReadsUseTheServerOfAppend(t *testing.T) {
 	command("cursors ls").want(t, exitOK, "1.2")
 	command("rm s").want(t, exitFailed, "no deployment")
 }
+
+func TestDeletedStreamIsNamedOnce(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	up := startUp(t, dir, "--shards", "1", "--segment-age", "1h")
+	cli(t, "a\n", "append", "orders", "--server", up.url).want(t, exitOK)
+	cli(t, "", "rm", "orders", "--server", up.url).want(t, exitOK)
+	ways := waysToRead(t, dir)
+	check := func() {
+		for way, read := range ways {
+			for _, args := range []string{"cat orders", "cat orders --published", "cat orders --from 1", "cat orders --from 1 --follow", "tail orders"} {
+				if r := read(args); r.code != exitFailed || !strings.Contains(r.err, "deleted") || strings.Count(r.err, "orders") != 1 {
+					t.Errorf("%s, %s: exit %d: %s", way, args, r.code, r.err)
+				}
+			}
+		}
+	}
+	check()
+	up.end(t)
+	check()
+}
+
+func TestOnlyTheOwnerKnowsThatAStartIsBeyondItsRows(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	up := startUp(t, dir, "--shards", "1", "--segment-age", "1h")
+	cli(t, "a\nb\n", "append", "s", "--server", up.url).want(t, exitOK)
+	ways := waysToRead(t, dir)
+	for _, read := range []func(string) result{ways["dir"], ways["catalog"]} {
+		read("cat s --after 1.1").wantRows(t, "b", false)
+		read("cat s --after 1.2").wantRows(t, "", false)
+		read("cat s --after 1.1 --follow --limit 1").wantRows(t, "b", false)
+		for _, args := range []string{"cat s", "cat s --follow", "scan 0"} {
+			read(args+" --after 1.9").want(t, exitUsage, "beyond the end")
+		}
+	}
+}
+
+func TestPrefixCursorPassesNoRowThatALimitedTokenHides(t *testing.T) {
+	t.Parallel()
+	k, dir := newKeyring(t, "root append,read", "team read --streams org/team/"), t.TempDir()
+	up := startUp(t, dir, "--token-file", k.file, "--shards", "1", "--segment-age", "1h")
+	for _, stream := range []string{"org/other", "org/team/s"} {
+		cli(t, "row\n", "append", stream, "--server", up.url, "--token-from", k.from("root")).want(t, exitOK)
+	}
+	as := func(token, args string) result {
+		return cli(t, "", with(strings.Fields(args), "--dir", dir, "--token-from", k.from(token))...)
+	}
+	as("team", "consume --prefix org/ --name c").want(t, exitFailed, "forbidden")
+	as("team", "consume --prefix org/team/ --name c").wantRows(t, "org/team/s row", false)
+	as("root", "consume --prefix org/ --name c").wantRows(t, "org/other row org/team/s row", false)
+	as("team", "cat org/other").want(t, exitUnavailable, "--token-from", "--published")
+}
+
+func TestCatalogReadsSpareAnOwnerWithoutLocalRows(t *testing.T) {
+	t.Parallel()
+	owner := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/healthz" { // the writer checks its own address
+			t.Errorf("the owner got %s", r.URL)
+		}
+	}))
+	t.Cleanup(owner.Close)
+	dir := t.TempDir()
+	up := startUp(t, dir, "--shards", "1", "--advertise", owner.URL)
+	cli(t, "a\n", "append", "s", "--server", up.url, "--ack", "shared").want(t, exitOK)
+	read := waysToRead(t, dir)["catalog"]
+	for _, args := range []string{"cat s", "tail s -f --limit 1", "consume s --name c", "consume s --name d -f --limit 1"} {
+		read(args).wantRows(t, "a", false)
+	}
+	read("consume --prefix s --name c").wantRows(t, "s a", false)
+	read("cursors ls").want(t, exitOK)
+}
