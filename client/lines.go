@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/rowline"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -65,8 +66,7 @@ type lines struct {
 
 	batchEnd batchEnd // the last such line
 
-	name   []byte // scratch for plainRow
-	stream string // of the last plain row, which the next one usually shares
+	plain rowline.Parser
 }
 
 // newLines reads an answer. silence 0: it may take its time.
@@ -151,6 +151,17 @@ func (l *lines) next() (Row, error) {
 		return row, nil
 	}
 	return l.decode(text)
+}
+
+// plainRow is the fast path of decode.
+func (l *lines) plainRow(text []byte) (r Row, ok bool) {
+	p, ok := l.plain.Parse(text)
+	if !ok {
+		return r, false
+	}
+	r.Stream, r.Epoch, r.Seq, r.Time, r.Payload = p.Stream, segment.Epoch(p.Epoch), segment.Seq(p.Seq), p.Time, p.Payload
+	r.Term = l.termOf(r.Epoch, p.Token)
+	return r, true
 }
 
 // decode parses any line.

@@ -16,6 +16,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/strandline/strandline/internal/base/rowline"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/segment"
@@ -24,6 +25,8 @@ import (
 const (
 	// upstreamSilence is how long an owner may send nothing, not even a heartbeat.
 	upstreamSilence = 3 * broker.HeartbeatEvery
+	// upstreamBufferBytes saves most system calls of a long read.
+	upstreamBufferBytes = 32 << 10
 	// maxLineBytes fits the largest row with every byte escaped.
 	maxLineBytes = 6*segment.MaxFrameBytes + 4096
 )
@@ -53,7 +56,7 @@ func (p *Remote) readOnce(ctx context.Context, owner string, c broker.Caller, re
 	u := &upstream{cancel: cancel, silence: time.AfterFunc(upstreamSilence, cancel), body: http.NoBody}
 	resp, err := p.send(ctx, owner, call) //nolint:bodyclose // by Close
 	if err == nil {
-		u.body, u.lines, u.marked = resp.Body, bufio.NewReader(resp.Body), resp.Header.Get(endMarkerHeader) != ""
+		u.body, u.lines, u.marked = resp.Body, bufio.NewReaderSize(resp.Body, upstreamBufferBytes), resp.Header.Get(endMarkerHeader) != ""
 		u.start, err = startOf(resp.Header, read.Chain.Shard)
 	}
 	if err == nil && resp.StatusCode != http.StatusOK {
@@ -145,6 +148,7 @@ type upstream struct {
 	start   broker.Start
 	body    io.Closer
 	lines   *bufio.Reader
+	plain   rowline.Parser
 	marked  bool // the response has an end marker
 	cancel  context.CancelFunc
 	silence *time.Timer
@@ -171,11 +175,34 @@ func (u *upstream) Next() (broker.Row, error) {
 	if err != nil {
 		return broker.Row{}, err
 	}
-	return decodeLine(line)
+	p, isPlain := u.plain.Parse(line[:len(line)-1])
+	if !isPlain {
+		return decodeLine(line)
+	}
+	var row broker.Row
+	row.Stream, row.Epoch, row.Row = p.Stream, segment.Epoch(p.Epoch), segment.Row{Seq: segment.Seq(p.Seq), Time: p.Time, Payload: p.Payload}
+	row.Term = termOf(p.Token)
+	return row, nil
 }
 
-// nextLine skips heartbeats.
+// termOf returns 0 for a row without a token.
+func termOf(token string) segment.Term {
+	if token == "" {
+		return 0
+	}
+	tok, err := segment.ParseToken(token)
+	if err != nil {
+		return 0
+	}
+	return tok.Term
+}
+
+// nextLine skips heartbeats. The line is valid until the next call.
 func (u *upstream) nextLine() (line []byte, _ error) {
+	buffered, _ := u.lines.Peek(u.lines.Buffered()) // cannot fail
+	if hasRow := bytes.IndexByte(buffered, '\n') > 0; hasRow {
+		return u.lines.ReadSlice('\n')
+	}
 	defer u.silence.Stop() // the caller may be slow
 	for {
 		u.silence.Reset(upstreamSilence)
@@ -216,9 +243,7 @@ func decodeLine(text []byte) (row broker.Row, _ error) {
 	if l.Payload != nil {
 		row.Payload = []byte(*l.Payload)
 	}
-	if tok, err := segment.ParseToken(l.Token); err == nil {
-		row.Term = tok.Term
-	}
+	row.Term = termOf(l.Token)
 	if l.Offset != nil {
 		return row, l.Apply(&row.Row)
 	}

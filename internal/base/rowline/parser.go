@@ -1,4 +1,4 @@
-package client
+package rowline
 
 import (
 	"bytes"
@@ -8,14 +8,27 @@ import (
 	"time"
 	"unicode/utf16"
 	"unicode/utf8"
-
-	"github.com/strandline/strandline/segment"
 )
 
-// plainRow parses a row without a transaction ID or Kafka attributes, with its members in the order
-// in which a server writes them. It leaves every other line, and every error, to encoding/json,
-// which is several times slower.
-func (l *lines) plainRow(text []byte) (r Row, ok bool) {
+// Row is a parsed line. It shares no bytes with the line.
+type Row struct {
+	Stream  string
+	Epoch   uint32
+	Seq     uint64
+	Time    int64 // in Unix nanoseconds
+	Payload []byte
+	Token   string // empty if the line has none
+}
+
+// Parser parses the lines of one response. The zero value is ready for use.
+type Parser struct {
+	name   []byte // scratch
+	stream string // of the last row, which the next one usually shares
+}
+
+// Parse accepts a row without a transaction ID or Kafka attributes, with its members in the order
+// in which a server writes them. The text has no line break.
+func (l *Parser) Parse(text []byte) (r Row, ok bool) {
 	p := lineParser{rest: text}
 	l.name = p.text(`{"stream":"`, l.name)
 	epoch, seq := p.number(`,"epoch":`), p.number(`,"seq":`)
@@ -29,9 +42,8 @@ func (l *lines) plainRow(text []byte) (r Row, ok bool) {
 	default:
 		r.Payload = p.binary(`,"payload_base64":"`)
 	}
-	var token []byte
 	if p.at(`,"token":"`) {
-		token = p.text(`,"token":"`, nil)
+		r.Token = string(p.text(`,"token":"`, nil))
 	}
 	if p.failed || string(p.rest) != "}" {
 		return r, false
@@ -39,8 +51,7 @@ func (l *lines) plainRow(text []byte) (r Row, ok bool) {
 	if l.stream != string(l.name) {
 		l.stream = string(l.name)
 	}
-	r.Stream, r.Epoch, r.Seq, r.Time = l.stream, segment.Epoch(epoch), segment.Seq(seq), at.UnixNano()
-	r.Term = l.termOf(r.Epoch, string(token))
+	r.Stream, r.Epoch, r.Seq, r.Time = l.stream, uint32(epoch), seq, at.UnixNano()
 	return r, true
 }
 
