@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/chainread"
+	"github.com/strandline/strandline/internal/chainread/feed"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
@@ -42,6 +43,9 @@ const (
 	// RoleAuditor serves no rows.
 	RoleAuditor
 )
+
+// DefaultFollowPoll is the default of Options.FollowPoll.
+const DefaultFollowPoll = time.Second
 
 // Options configure a Broker. The zero value serves every caller and forwards nothing.
 type Options struct {
@@ -108,12 +112,7 @@ type Broker struct {
 	deployment  segment.UUID
 	shardCounts shardCounts
 	earlier     earlierEpochs
-	tips        tips
-	mirrorTails mirrorTails
-	feeds       feeds
-	watchers    watchers
-	deletes     deleteWatches
-	pace        followPace
+	feeds       *feed.Cache
 	reads       *memlimit.Pool // see AdmitRead
 	accounts    access.Accounts
 	shares      appendShares
@@ -174,21 +173,13 @@ func (p Parts) New(role Role, o Options) *Broker {
 		p.Cuts = journal.NewCuts(p.Catalog, p.Classes)
 	}
 	b := &Broker{role: role, opts: o, parts: p, catalog: p.Catalog, reader: p.Reader, trimmer: p.Trimmer, streams: p.Streams, reads: memlimit.NewSlots(maxReads, access.Reads)}
-	b.watchers.byLog = map[watched]*watcher{}
 	b.erasures = p.erasures()
-	b.watchers.pace, b.feeds.pace = &b.pace, &b.pace
 	b.inspector, b.events, b.mirror = p.Inspector, p.Events, mirror.NewSource(p.Catalog, p.Classes)
-	b.tips.catalog, b.tips.every = p.Catalog, o.FollowPoll
-	b.mirrorTails = mirrorTails{source: b.mirror, catalog: p.Catalog, polls: &b.tips.polls, byChain: map[segment.Chain]*polledChain{}}
-	b.tips.delays, b.mirrorTails.delays = b.Delays, b.Delays
 	b.measure = func() latency.Report { return latency.Report(b.Delays()) }
-	b.feeds.catchUps, b.feeds.tipLoads = memlimit.NewSlots(MaxCatchUps, access.Reads), memlimit.NewSlots(maxTipLoads, access.Reads)
-	heap := o.heap()
-	b.feeds.maxBytes, b.mirrorTails.heap = heap.FollowerPages(), heap
 	b.outcomes = txn.NewOutcomes(p.Catalog)
 	b.outcomes.Poll = o.MinPoll
 	b.rows = b.newRowReader()
-	b.feeds.rows = b.rows
+	b.feeds = feed.NewCache(b.rows, o.heap(), o.Stopping)
 	if o.Remote != nil {
 		b.peers = newPeers(b)
 	}
@@ -249,9 +240,8 @@ type Stats struct {
 
 // Stats returns a snapshot.
 func (b *Broker) Stats() Stats {
-	b.feeds.mu.Lock()
-	st := Stats{CachedBytes: b.feeds.bytes, Polls: b.tips.polls.Load(), CatchUps: int(b.feeds.catchUps.Used())}
-	b.feeds.mu.Unlock()
+	st := Stats{Polls: b.rows.Polls()}
+	st.CachedBytes, st.CatchUps = b.feeds.Usage()
 	if p := b.peers; p != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()

@@ -78,7 +78,7 @@ func (s *Session) PullCursor(ctx context.Context, id streamops.CursorID, r Range
 // cursorPull saves the first read if it is likely to find nothing, and the owner can confirm that.
 func (s *Session) cursorPull(ctx context.Context, id streamops.CursorID, r Range, likelyIdle bool) waitingPull {
 	open := new(chainread.OpenTransaction)
-	return waitingPull{Session: s, open: open, src: &streamSource{s.epoch, id.Stream}, pull: func() iter.Seq2[Row, error] {
+	return waitingPull{Session: s, open: open, of: chainread.Selection{Stream: id.Stream}, pull: func() iter.Seq2[Row, error] {
 		idle := likelyIdle && s.isIdle(ctx, id)
 		likelyIdle = false
 		if idle {
@@ -169,15 +169,15 @@ func (b *Broker) recordPull(ctx context.Context, id streamops.CursorID, rows ite
 
 // termsOf returns a function that gives the term for the tokens of a stream's rows in an epoch.
 func (e *epoch) termsOf(ctx context.Context, stream string) func(segment.Epoch) segment.Term {
-	src, terms := streamSource{e, stream}, map[segment.Epoch]segment.Term{}
-	if log := src.log(); log.Exists() {
+	terms := map[segment.Epoch]segment.Term{}
+	if log := e.StreamLog(stream); log.Exists() {
 		terms[log.chain.Epoch] = log.term
 	}
 	return func(number segment.Epoch) segment.Term {
 		term, known := terms[number]
 		if !known {
 			// These rows are uploaded. If the lookup fails they have no token, and EPOCH.SEQ serves as one.
-			if chain, err := src.chain(ctx, number); err == nil {
+			if chain, err := e.rows.ChainIn(ctx, chainread.Selection{Stream: stream}, number); err == nil {
 				if row, err := e.catalog.Chain(witness.Reading(ctx, chain), chain); err == nil {
 					term = row.LastTerm
 				}
@@ -228,7 +228,7 @@ func (s *Session) ackMirrored(ctx context.Context, id streamops.CursorID, last s
 	if !s.Mirrors() {
 		return next, beyondTip
 	}
-	chain, err := (&streamSource{s.epoch, id.Stream}).chain(ctx, last.Epoch)
+	chain, err := s.rows.ChainIn(ctx, chainread.Selection{Stream: id.Stream}, last.Epoch)
 	if errors.Is(err, ErrInvalid) {
 		return next, beyondTip
 	} else if err != nil {

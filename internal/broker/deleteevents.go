@@ -1,12 +1,15 @@
 package broker
 
 import (
+	"context"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/catalog/streambatch"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/streams/erasure"
@@ -167,4 +170,31 @@ func (d *ListedDelete) receiptKind() erasure.Kind {
 		return erasure.KindTopic
 	}
 	return erasure.KindPurge
+}
+
+// recentEvents is more than a deployment usually records between two polls of a follower.
+const recentEvents = 500
+
+// deletedWithin reports whether a recent event records a delete that can cover a stream.
+func (b *Broker) deletedWithin(ctx context.Context, stream string, ago time.Duration) (bool, error) {
+	now, err := b.catalog.Now(ctx)
+	if err != nil {
+		return false, err
+	}
+	last, err := streambatch.LastEvent(ctx, b.catalog)
+	if err != nil {
+		return false, err
+	}
+	rules, _, err := catalog.ReadPrefixRules(ctx, b.catalog)
+	if err != nil {
+		return false, err
+	}
+	rule := rules.RuleFor(stream)
+	events, err := b.catalog.AuditRows(ctx, max(0, last-recentEvents), recentEvents)
+	return slices.ContainsFunc(events, func(e catalog.AuditRow) bool {
+		byName := e.Kind == eventDelete && e.Subject == stream
+		byPrefix := e.Kind == eventDeletePrefix && strings.HasPrefix(stream, e.Subject)
+		byRule := e.Kind == streamops.IdleEvent && rule.Idle && e.Subject == rule.Prefix
+		return (byName || byPrefix || byRule) && now.Sub(e.Time) <= ago
+	}), err
 }

@@ -69,7 +69,7 @@ func (o idleOwner) Delete(ctx context.Context, d *streamops.IdleDelete) error {
 		}
 		err = d.Run(ctx, hasAllRows)
 	}
-	o.announceDeletes(ctx, func(stream string) bool {
+	o.rows.AnnounceDeletes(ctx, func(stream string) bool {
 		_, found := slices.BinarySearch(d.Streams, stream)
 		return found
 	})

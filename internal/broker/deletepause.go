@@ -67,7 +67,7 @@ func (s *Session) whilePaused(ctx context.Context, names []string, prefix bool, 
 		return err
 	}
 	defer resume()
-	defer s.announceDeletes(ctx, func(stream string) bool {
+	defer s.rows.AnnounceDeletes(ctx, func(stream string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return stream == name || prefix && strings.HasPrefix(stream, name) })
 	})
 	return dbsession.Run(ctx, s.catalog, func(ctx context.Context) error {

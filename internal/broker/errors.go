@@ -1,26 +1,21 @@
 package broker
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"slices"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/chainread"
+	"github.com/strandline/strandline/internal/chainread/feed"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
-	"github.com/strandline/strandline/objstore"
 )
 
 // The broker's own error kinds. Errors of the writer, reader and catalog pass through unchanged.
 var (
-	ErrInvalid    = errors.New("bad request")
-	ErrBusy       = errors.New("too many requests in flight")
-	ErrStopping   = errors.New("this process is stopping")
-	ErrChainEnded = errors.New("the chain is closed and all of its rows were sent")
-	ErrKeyReused  = errors.New("idempotency key was used with other rows")
+	ErrInvalid   = errors.New("bad request")
+	ErrBusy      = errors.New("too many requests in flight")
+	ErrKeyReused = errors.New("idempotency key was used with other rows")
 	// ErrReadOnly and ErrCannotDelete mean that this process changes nothing and knows of no owner.
 	ErrReadOnly     = errors.New("this server is read-only; send the request to a writer")
 	ErrCannotDelete = errors.New("this server cannot delete rows; send the request to a writer")
@@ -31,6 +26,8 @@ var (
 	ErrNoStream        = chainread.ErrNoStream
 	ErrUnpublished     = chainread.ErrUnpublished
 	ErrOpenTransaction = chainread.ErrOpenTransaction
+	ErrChainEnded      = chainread.ErrChainEnded
+	ErrStopping        = feed.ErrStopping
 )
 
 // UnreachableError means that a request could not be delivered to the shard's owner.
@@ -73,11 +70,7 @@ func Rejected(err error) bool {
 }
 
 // IsOutage reports whether the catalog or the bucket did not respond.
-func IsOutage(err error) bool {
-	return IsAny(err, catalog.ErrUnavailable, catalog.ErrAmbiguous, objstore.ErrUnavailable, objstore.ErrShort, context.DeadlineExceeded)
-}
+func IsOutage(err error) bool { return chainread.IsOutage(err) }
 
 // IsAny reports whether err matches one of the kinds.
-func IsAny(err error, kinds ...error) bool {
-	return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
-}
+func IsAny(err error, kinds ...error) bool { return chainread.IsAny(err, kinds...) }

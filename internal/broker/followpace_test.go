@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread/feed"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/localtier"
@@ -28,8 +29,8 @@ func startWriter(x *sitetest.Site, o broker.Options) (w *sitetest.Writer, b *bro
 // countingSink counts the rows and flushes of any number of followers.
 type countingSink struct{ rows, flushes atomic.Int64 }
 
-func (*countingSink) Format() broker.Format {
-	return broker.Format{Name: "bytes", Append: func(buf []byte, _ *broker.Row) []byte { return append(buf, 0) }}
+func (*countingSink) Format() feed.Format {
+	return feed.Format{Name: "bytes", Append: func(buf []byte, _ *broker.Row) []byte { return append(buf, 0) }}
 }
 
 func (*countingSink) Start(broker.Start) {}
@@ -40,7 +41,7 @@ func (s *countingSink) Row(*broker.Row) error {
 	return nil
 }
 
-func (s *countingSink) Shared(rows broker.Encoded) error {
+func (s *countingSink) Shared(rows feed.Encoded) error {
 	s.rows.Add(int64(len(rows.Bytes())))
 	return nil
 }

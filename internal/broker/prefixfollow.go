@@ -12,6 +12,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/chainread"
+	"github.com/strandline/strandline/internal/chainread/feed"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
@@ -146,6 +147,9 @@ func (s *Session) epochEnds(ctx context.Context, prefix string, top *catalog.Top
 // maxPrefixTail bounds the rowMarks that are kept for each chain.
 const maxPrefixTail = 100_000
 
+// errEnough ends the read of a part of a chain.
+var errEnough = errors.New("the read has reached its last row")
+
 // rowMark is a row's place in its chain and in time.
 type rowMark struct {
 	seq  segment.Seq
@@ -219,12 +223,12 @@ func (f *prefixFollower) lastRows(ctx context.Context, chain segment.Chain, end 
 		var found []rowMark
 		_, err := f.newPrefixTail(o, f.allowed, chain, end.In(end.Term, from)).run(ctx, func(row *Row, _ *chainread.Read) error {
 			if row.Seq >= before {
-				return errLimit
+				return errEnough
 			}
 			found = append(found[max(len(found)-n, 0):], rowMark{row.Seq, row.Time})
 			return nil
 		})
-		if err != nil && !errors.Is(err, errLimit) {
+		if err != nil && !errors.Is(err, errEnough) {
 			return nil, err
 		}
 		rows, before = append(found, rows...), from
@@ -275,7 +279,7 @@ func (f *prefixFollower) readEpoch(ctx context.Context) (finished bool, _ error)
 		if err := f.flushOmitted(); err != nil {
 			return false, err
 		}
-		pause := HeartbeatEvery
+		pause := feed.HeartbeatEvery
 		if f.options.filter != nil {
 			pause = omittedEvery
 		}
@@ -329,14 +333,14 @@ func (f *prefixFollower) sendQueued(ctx context.Context) (hadRows bool, _ error)
 func (f *prefixFollower) wait(ctx context.Context, wake <-chan struct{}, limit time.Duration) error {
 	select {
 	case <-wake:
-	case <-time.After(min(limit, HeartbeatEvery-time.Since(f.flushed))):
+	case <-time.After(min(limit, feed.HeartbeatEvery-time.Since(f.flushed))):
 	case <-f.opts.Stopping:
 		return fmt.Errorf("%w: reconnect to this or another server and resume after the last position", ErrStopping)
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 	wakeup.Yield(ctx)
-	if time.Since(f.flushed) < HeartbeatEvery {
+	if time.Since(f.flushed) < feed.HeartbeatEvery {
 		return nil
 	}
 	return f.flush(nil)

@@ -50,8 +50,7 @@ func (s *Session) newPrefixTail(o tailOptions, allowed access.Prefixes, chain se
 		Chain: chain, Prefix: streamsUnder(o.prefix, allowed), Range: Range{Since: o.since, Filter: o.filter},
 		SkipDeleted: o.skipExpired, SkipLost: o.skipLost,
 		Cursor: &chainread.Cursor{
-			At: at, Waits: o.waits, OnlyCounts: o.onlyCounts,
-			AdmitScan: t.admitScan, Mirror: s.mirrorTails.watch(""),
+			At: at, Waits: o.waits, OnlyCounts: o.onlyCounts, AdmitScan: t.admitScan,
 		},
 	}
 	return t

@@ -25,7 +25,7 @@ func (s *Session) PullConsumer(ctx context.Context, ref ShardRef, name string, l
 	}
 	c, open := s.Chain(ref), new(chainread.OpenTransaction)
 	return waitingPull{
-		Session: s, src: &chainSource{s.epoch, c}, open: open,
+		Session: s, of: chainread.Selection{Chain: c}, open: open,
 		pull: func() iter.Seq2[Row, error] { return s.pullConsumer(ctx, ref, name, limit, open) },
 		// Another shard is delivering an earlier epoch.
 		pollsCatalog: func() bool { return s.spansEpochs(ref) && !s.caughtUp(c, name) },
@@ -87,7 +87,7 @@ func (p *consumerPull) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		term, err := absorbedTerm(ctx, p.catalog, c)
+		term, err := p.rows.AbsorbedTerm(ctx, c)
 		if err != nil {
 			return err
 		}

@@ -34,7 +34,7 @@ func (s *Session) TailPrefixOwned(ctx context.Context, prefix string, shard segm
 	}
 	waiting, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer onClose(s.opts.Stopping, func() { cancel(ErrStopping) })()
+	defer chainread.OnClose(s.opts.Stopping, func() { cancel(ErrStopping) })()
 	return s.localView().ServeCursor(ctx, waiting, chainread.Query{
 		Chain: segment.Chain{Epoch: r.From.Epoch, Shard: shard}, Prefix: streamsUnder(prefix, rights.Streams),
 		Range: Range{From: r.From, FromEnd: r.FromEnd}, OnOpen: s.noteOpen,

@@ -27,11 +27,11 @@ func (b *Broker) newRowReader() *chainread.Reader {
 	r := &chainread.Reader{
 		Catalog: b.catalog, Bucket: b.reader, Erasures: b.erasures, Mirror: b.mirror, Streams: b.streams, Outcomes: b.outcomes, Topics: &b.prefix,
 		LogOf:     func(c segment.Chain) chainread.Log { return b.LogOf(c).disk() },
-		StreamLog: func(stream string) chainread.Log { return b.StreamLog(stream).disk() },
+		Newest:    func() chainread.View { return *b.current.Load().localView() },
 		ShardsIn:  func(ctx context.Context, e segment.Epoch) (uint32, error) { return b.current.Load().shardsIn(ctx, e) },
-		HoldLimit: b.HoldLimit, Poll: b.opts.FollowPoll, MayLag: b.role == RoleCommand,
+		HoldLimit: b.HoldLimit, Poll: b.opts.FollowPoll, Delays: b.Delays, DeletedWithin: b.deletedWithin, MayLag: b.role == RoleCommand,
 	}
-	r.SizeCaches(b.opts.heap().RecentPlans(), b.opts.heap().SharedRefs())
+	r.Share(b.opts.heap())
 	return r
 }
 
@@ -40,6 +40,11 @@ func (l Log) disk() chainread.Log {
 		return chainread.Log{}
 	}
 	return chainread.Log{Chain: l.chain, Term: l.term, Disk: l.epoch.writer}
+}
+
+// SubscribeVisible is chainread.Reader.SubscribeVisible for this log.
+func (l Log) SubscribeVisible(ctx context.Context, stream string, signal func()) (*chainread.Subscription, error) {
+	return l.epoch.rows.SubscribeVisible(ctx, l.disk(), stream, signal)
 }
 
 // localView reads without asking another process.

@@ -10,7 +10,6 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/harness/limittest"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/recovery/stranded"
@@ -66,15 +65,6 @@ func TestTimeLimitOfARepeatedLookupOfOwners(t *testing.T) {
 			c.Stall()
 		}
 		return !b.peers.owners.Load().failed
-	})
-}
-
-func TestTimeLimitOfAFollowersPoll(t *testing.T) {
-	limittest.Limit{Usual: 10 * time.Second, Trips: 16, Requests: 4}.Check(t, func(t *testing.T, c *limittest.Case) bool {
-		b := forwardingBroker(t, c)
-		defer b.tips.hold("chain")()
-		_, err := b.tips.get(t.Context(), "chain", 0, func(ctx context.Context) (tip, error) { return tip{}, wakeup.Sleep(ctx, c.Takes) })
-		return err == nil
 	})
 }
 

@@ -6,10 +6,8 @@ import (
 	"iter"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/chainread"
-	"github.com/strandline/strandline/segment"
 )
 
 // MaxWait is the longest time for which a pull may wait.
@@ -18,7 +16,7 @@ const MaxWait = time.Minute
 // waitingPull repeats a pull until it yields something or the time is up.
 type waitingPull struct {
 	*Session
-	src  source
+	of   chainread.Selection
 	pull func() iter.Seq2[Row, error]
 	// open is where pull has stopped at a Kafka transaction, or zero.
 	open *chainread.OpenTransaction
@@ -39,18 +37,17 @@ func (w waitingPull) rows(ctx context.Context, wait time.Duration) iter.Seq2[Row
 	return func(yield func(Row, error) bool) {
 		waiting, cancel := context.WithTimeout(ctx, min(wait, MaxWait))
 		defer cancel()
-		defer onClose(w.opts.Stopping, cancel)()
-		await, release := w.watch(waiting)
-		defer release()
+		defer chainread.OnClose(w.opts.Stopping, cancel)()
+		arrivals := w.Session.rows.WatchArrivals(waiting, w.of)
+		defer arrivals.Close()
 		for !w.pullOnce(ctx, yield) {
-			open := w.open.Transaction
-			*w.open = chainread.OpenTransaction{}
-			if open == 0 && !await() || open != 0 && w.Outcomes().Wait(waiting, open) != nil {
-				if ctx.Err() != nil {
-					yield(Row{}, context.Cause(ctx))
-				}
-				return
+			if w.awaitRows(waiting, arrivals) {
+				continue
 			}
+			if ctx.Err() != nil {
+				yield(Row{}, context.Cause(ctx))
+			}
+			return
 		}
 	}
 }
@@ -74,56 +71,16 @@ func (w waitingPull) pullOnce(ctx context.Context, yield func(Row, error) bool) 
 	return yielded
 }
 
-// watch must be called before the first pull. await then reports whether there may be new rows.
-func (w waitingPull) watch(ctx context.Context) (await func() bool, release func()) {
-	log := w.src.log()
-	if !log.Exists() {
-		return w.watchCatalog(ctx)
+// awaitRows reports whether to pull again. Without the shard, a writer gives up after one polling
+// interval, so that the next request finds the shard's owner as soon as there is one.
+func (w waitingPull) awaitRows(ctx context.Context, arrivals *chainread.Arrivals) bool {
+	open := w.open.Transaction
+	*w.open = chainread.OpenTransaction{}
+	switch {
+	case open != 0:
+		return w.Outcomes().Wait(ctx, open) == nil
+	case arrivals.AtOwner() && w.pollsCatalog != nil && w.pollsCatalog():
+		return wakeup.Sleep(ctx, w.opts.FollowPoll) == nil
 	}
-	sub, _, err := w.watchers.subscribe(ctx, log, w.src.stream())
-	if err != nil { // the pull reports it
-		return func() bool { return false }, func() {}
-	}
-	return func() bool {
-		if w.pollsCatalog != nil && w.pollsCatalog() {
-			return wakeup.Sleep(ctx, w.opts.FollowPoll) == nil
-		}
-		_, _, ok := sub.wait(ctx)
-		return ok
-	}, sub.Close
-}
-
-// watchCatalog waits for published or mirrored rows. A writer stops after one polling interval, so
-// that the next request finds the shard's owner as soon as there is one.
-func (w waitingPull) watchCatalog(ctx context.Context) (await func() bool, release func()) {
-	key, mirrored := w.src.key(), w.mirrorTails.watch(w.src.stream())
-	releaseTip := w.tips.hold(key)
-	seen, _ := w.src.tip(ctx) // after an error, the next poll differs and causes one more pull
-	var unseen segment.Seq    // the first mirrored row that no pull has followed
-	return func() bool {
-		for began, _ := w.tips.turn(key); ; {
-			tail := mirrored.tail(ctx, w.src.newestChain())
-			from := unseen
-			if unseen = tail.next; tail.mayHave(w.src.stream(), from) {
-				return true
-			}
-			turn, left := w.tips.turn(key)
-			if turn != began || tail.absorbPoll != 0 {
-				if now, err := w.tips.get(ctx, key, tail.absorbPoll, w.src.tip); now != seen || err != nil && !errors.Is(err, catalog.ErrNotFound) && turn != began {
-					seen = now
-					return true
-				}
-			}
-			if turn != began && w.Forwards() {
-				return false
-			}
-			select {
-			case <-mirrored.wake:
-			case <-time.After(left):
-			case <-ctx.Done():
-				return false
-			}
-			wakeup.Yield(ctx)
-		}
-	}, func() { mirrored.Stop(); releaseTip() }
+	return arrivals.Await(ctx, w.Forwards())
 }

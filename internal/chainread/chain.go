@@ -19,10 +19,6 @@ import (
 // chainSource finds the rows of all streams of a chain, or of a prefix, in seq order. It omits deleted rows.
 type chainSource struct{ read *Read }
 
-func (s chainSource) check(ctx context.Context, tok segment.Token) error {
-	return s.read.view.Bucket.CheckShard(ctx, s.read.chain.Shard, tok)
-}
-
 func (chainSource) finish(context.Context, error) error { return nil }
 
 func (s chainSource) readBucket(ctx context.Context) error {

@@ -1,14 +1,12 @@
 package chainread
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
@@ -37,21 +35,6 @@ type Cursor struct {
 	Skipped func()
 	// AdmitScan waits for the memory that a scan of published rows takes.
 	AdmitScan func(context.Context) (release func(), _ error)
-	// Mirror wakes a waiting read that has no owner.
-	Mirror MirrorWatch
-}
-
-// MirrorWatch announces a chain's new mirrored rows.
-type MirrorWatch interface {
-	// Watch returns a channel that receives a value for changes from now on, until Stop is called.
-	Watch(ctx context.Context, c segment.Chain) <-chan struct{}
-	Stop()
-}
-
-func (c *Cursor) stopWatching() {
-	if c.Mirror != nil {
-		c.Mirror.Stop()
-	}
 }
 
 // cursorState is what a read with a Cursor knows of its chain.
@@ -60,6 +43,7 @@ type cursorState struct {
 	resolved time.Time // when row was read, and the position was compared with the history
 	atOwner  bool      // the last round reached the end of an owner's rows
 	finished bool
+	mirrored *mirrorWatch // nil until the read has waited without an owner
 }
 
 // Position returns the position of a read with a Cursor. While a row is being delivered, it follows that row.
@@ -133,7 +117,9 @@ func (r *Read) catchUp(ctx context.Context) error {
 			return err
 		}
 	}
-	r.cursor.finished = row.Closed
+	if r.cursor.finished = row.Closed; row.Closed {
+		return errFinished
+	}
 	return r.reportPosition(ctx)
 }
 
@@ -220,51 +206,4 @@ func (r *Read) continueIn(ctx context.Context, term segment.Term) error {
 	}
 	r.unverified = nil
 	return nil
-}
-
-// stayAtOwner follows a round in which a waiting read got all of an owner's rows.
-func (r *Read) stayAtOwner() error {
-	r.q.Cursor.stopWatching()
-	r.cursor.atOwner = true
-	return errNextRound
-}
-
-// pollWithoutOwner reads the bucket and the mirror, and waits for either to change.
-func (r *Read) pollWithoutOwner(ctx context.Context) error {
-	var mirrored <-chan struct{}
-	if watch := r.q.Cursor.Mirror; watch != nil {
-		mirrored = watch.Watch(ctx, r.chain)
-	}
-	if err := r.readBucket(ctx); err != nil {
-		return err
-	}
-	if err := r.reportPosition(ctx); err != nil {
-		return err
-	}
-	select {
-	case <-mirrored:
-	case <-time.After(r.view.Poll):
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-	wakeup.Yield(ctx)
-	return errNextRound
-}
-
-// endCursorRound waits for an open transaction, and lets the next round move back after a takeover.
-func (r *Read) endCursorRound(ctx context.Context, err error) error {
-	if err := r.reportPosition(ctx); err != nil {
-		return err
-	}
-	switch {
-	case ctx.Err() != nil:
-		return context.Cause(ctx)
-	case errors.Is(err, errOpen) && r.waits() && r.open.Transaction == 0: // only the owner knows it
-		return r.pause(ctx)
-	case errors.Is(err, errOpen) && r.waits():
-		return cmp.Or(r.view.Outcomes.Wait(ctx, r.open.Transaction), errNextRound)
-	case errors.Is(err, ErrReread), errors.Is(err, catalog.ErrForked):
-		return cmp.Or(wakeup.Sleep(ctx, movePoll), errNextRound)
-	}
-	return err
 }

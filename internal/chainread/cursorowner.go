@@ -119,10 +119,7 @@ func (v *View) endAtOwner(ctx context.Context, c segment.Chain, prefix string) (
 			return log.Term, next
 		}
 	}
-	if v.Owners == nil {
-		return 0, 0
-	}
-	owner := v.Owners.Recent(ctx, c)
+	owner := v.recentOwner(ctx, c)
 	if owner == "" {
 		return 0, 0
 	}

@@ -1,5 +1,5 @@
-// Package chainread has the one way to read rows. Reads of a stream, a shard or a prefix, cursors,
-// consumers and exports all describe a [Query], and a [Read] serves it.
+// Package chainread has the one way to read rows. Reads of a stream, a shard or a prefix, follows, cursors,
+// consumers, exports and the search for an erasure all describe a [Query], and a [Read] serves it.
 //
 // A row can be in four places: the bucket, the mirror, this process's disk, or the disk of another
 // writer. A read works in rounds, and each round goes as far as one source allows (read.go):
@@ -10,7 +10,7 @@
 //  2. Without an owner to read from, or after it has failed, read the bucket and the mirror.
 //  3. Check. The read ends if the [Origin], which was looked up before those rows, shows that no
 //     other row was acknowledged. Otherwise it waits for a shard that is moving, or fails with an
-//     [IncompleteError]. A [Cursor] can wait for new rows instead.
+//     [IncompleteError]. A [Cursor] (cursor*.go) or a [Follow] (follow*.go) waits for new rows instead.
 //
 // Only the way to find rows in the bucket and on the disk depends on the selection. A stream has
 // plans and a per-stream index (stream*.go), and a chain is scanned (chain.go).
@@ -19,6 +19,9 @@
 // history of the rows before it, hides those of aborted Kafka transactions, and stops at an open one.
 // Deleted, erased and expired rows are hidden by coldload for the bucket and the mirror, by
 // [TrimFilter] for a disk, and by [DeletedRows] for rows that have waited in a cache or a queue.
+//
+// Waiting reads share what wakes them: one watcher per local log (logwatch.go), and one poll of the
+// catalog (tips.go) and of the mirror (mirrorpoll.go). Package feed lets followers share the rows too.
 //
 // The package checks no rights and knows no wire protocol.
 package chainread

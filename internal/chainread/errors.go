@@ -1,6 +1,7 @@
 package chainread
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/localtier/wal"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -23,6 +25,8 @@ var (
 	ErrReread = errors.New("the row must be read again")
 	// ErrExpiredUnread means that a shard's retention has taken rows that a Cursor had not reached.
 	ErrExpiredUnread = errors.New("unread rows have expired")
+	// ErrChainEnded ends the follow of a chain.
+	ErrChainEnded = errors.New("the chain is closed and all of its rows were sent")
 	// ErrTooManyTurns ends a read that went back to the bucket MaxTurns times.
 	ErrTooManyTurns = fmt.Errorf("%w: local segments were deleted during the read; try again", catalog.ErrUnavailable)
 )
@@ -93,9 +97,16 @@ func Moved(err error) bool {
 
 // LogStopped reports whether a local log no longer serves rows, so that the bucket has all there is.
 func LogStopped(err error) bool {
-	kinds := []error{
-		localtier.ErrNotOwner, localtier.ErrFenced, localtier.ErrLeaseLost, localtier.ErrClosed, localtier.ErrHalted,
-		localtier.ErrChainClosed, localtier.ErrRolledBack, wal.ErrClosed,
-	}
+	return IsAny(err, localtier.ErrNotOwner, localtier.ErrFenced, localtier.ErrLeaseLost, localtier.ErrClosed, localtier.ErrHalted,
+		localtier.ErrChainClosed, localtier.ErrRolledBack, wal.ErrClosed)
+}
+
+// IsOutage reports whether the catalog or the bucket did not respond.
+func IsOutage(err error) bool {
+	return IsAny(err, catalog.ErrUnavailable, catalog.ErrAmbiguous, objstore.ErrUnavailable, objstore.ErrShort, context.DeadlineExceeded)
+}
+
+// IsAny reports whether err matches one of the kinds.
+func IsAny(err error, kinds ...error) bool {
 	return slices.ContainsFunc(kinds, func(kind error) bool { return errors.Is(err, kind) })
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"time"
 
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
@@ -20,6 +21,9 @@ type progress struct {
 	// advanced means that a row was delivered or omitted. last is that row's token.
 	advanced bool
 	last     segment.Token
+	// delivered is the last row that the caller got, and liveAt is for Read.LiveAt.
+	delivered segment.Pos
+	liveAt    time.Time
 	// uploaded follows the last such row that has no term.
 	uploaded segment.Seq
 	left     int // rows until the limit
@@ -107,7 +111,7 @@ func (r *Read) offer(ctx context.Context, row *Row) error {
 	if !wanted {
 		return r.reportOmitted(ctx)
 	}
-	r.left--
+	r.left, r.delivered = r.left-1, r.last.Pos()
 	if !r.out(row) || r.left == 0 {
 		r.interrupted = true
 		return errStop
@@ -208,7 +212,7 @@ func (r *Read) verify(ctx context.Context) error {
 		return nil
 	}
 	r.unverified = nil
-	return r.source.check(ctx, *tok)
+	return r.view.CheckToken(ctx, r.selection(), *tok)
 }
 
 // passTo records that no selected row of the chain is left before a seq, in a term's history or else the published one.
@@ -222,6 +226,9 @@ func (r *Read) passTo(term segment.Term, next segment.Seq) {
 		r.uploaded = next
 	}
 }
+
+// atStart reports whether the read wants the first live row, wherever that is.
+func (r *Read) atStart() bool { return !r.advanced && r.q.From == segment.Pos{} }
 
 // reachedEnd reports whether the read has passed its last position.
 func (r *Read) reachedEnd() bool {

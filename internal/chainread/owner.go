@@ -51,6 +51,14 @@ type Start struct {
 	Resume *Range
 }
 
+// recentOwner returns "" if the chain has no owner with an address, or the view asks none.
+func (v *View) recentOwner(ctx context.Context, c segment.Chain) string {
+	if v.Owners == nil {
+		return ""
+	}
+	return v.Owners.Recent(ctx, c)
+}
+
 // cannotAsk returns why the local rows of a chain cannot be requested from its owner, or nil.
 func (v *View) cannotAsk(o Origin) error {
 	because := func(why string) error { return &IncompleteError{Shard: o.Chain.Shard, why: why} }

@@ -37,6 +37,8 @@ type Query struct {
 	Prefix *Prefix
 	// Cursor, with Prefix, makes the read keep a position that can be stored. It replaces From.
 	Cursor *Cursor
+	// Follow, without Prefix, makes the read wait for new rows. It replaces the checks of View.Begin.
+	Follow *Follow
 
 	// Origin is what the client has been told about the rows, if anything. The read then keeps to its term.
 	Origin Origin
@@ -61,6 +63,9 @@ type Query struct {
 	prepared    bool        // the start is known, and the range needs no check for losses
 	mustReachTo bool        // an open transaction before To is an error
 	ownEnd      segment.Seq // follows the rows that this process's log had when the read began; 0 if unknown
+
+	// wasListed makes a stream that the catalog lacks an error, because it has been forgotten since a poll.
+	wasListed bool
 }
 
 // OpenTransaction is where an open Kafka transaction stops a read. It is zero if only another process knows that.

@@ -35,11 +35,21 @@ type source interface {
 	readDisk(ctx context.Context, log Log) error
 	// readBefore delivers the published rows before the first seq that a log has, and moves there.
 	readBefore(ctx context.Context, log Log, first segment.Seq) error
-	// check returns an error unless a token is in the history.
-	check(ctx context.Context, tok segment.Token) error
 	// finish follows a read that has reached its end without another process. It reports a selection that names nothing.
 	// moved is the error with which the shard has left this process during the read, or nil.
 	finish(ctx context.Context, moved error) error
+}
+
+// mode is what a read does before and after the rows of the source that a round has chosen. A Read is itself
+// the mode that ends once it is complete. cursorMode and following build on its methods.
+type mode interface {
+	startRound(ctx context.Context) error
+	readLog(ctx context.Context, at Origin) error
+	readOwner(ctx context.Context, at Origin) error
+	readWithoutOwner(ctx context.Context, failure error) error
+	// endRound returns errNextRound if the read can get past the end of a round.
+	endRound(ctx context.Context, err error) error
+	stopWatching()
 }
 
 // Read is one read of a Query. One goroutine may use it.
@@ -48,6 +58,7 @@ type Read struct {
 	q      Query
 	chain  segment.Chain // that has the selection's unpublished rows
 	source source
+	mode   mode
 	out    func(*Row) bool
 
 	began  time.Time
@@ -65,20 +76,33 @@ type Read struct {
 
 // NewRead prepares a read for a caller that needs more than its rows.
 func (v *View) NewRead(q Query) *Read {
-	r := &Read{view: v, q: q, chain: q.Chain, origin: q.Origin, publishedRead: q.Prefix != nil && q.Prefix.PublishedRead}
+	r := &Read{q: q, chain: q.Chain, origin: q.Origin, publishedRead: q.Prefix != nil && q.Prefix.PublishedRead}
 	r.origin.Relayed = false
-	if q.Stream == "" {
-		r.source = chainSource{r}
-	} else {
-		r.chain, r.source = v.ChainOf(q.Stream), &streamSource{read: r, view: v, name: q.Stream}
-	}
+	r.enterView(v)
 	if c := q.Cursor; c != nil {
 		r.q.From = segment.Pos{Epoch: q.Chain.Epoch, Seq: c.At.Next}
 	}
 	r.rules = v.rulesOf(&r.q)
 	r.seek()
+	switch {
+	case q.Cursor != nil:
+		r.mode = cursorMode{r}
+	case q.Follow != nil:
+		r.mode = r.newFollowing()
+	default:
+		r.mode = r
+	}
 	return r
 }
+
+func (r *Read) enterView(v *View) {
+	r.view, r.source = v, chainSource{r}
+	if r.q.Stream != "" {
+		r.chain, r.source = v.ChainOf(r.q.Stream), &streamSource{read: r, view: v, name: r.q.Stream}
+	}
+}
+
+func (r *Read) selection() Selection { return Selection{Stream: r.q.Stream, Chain: r.q.Chain} }
 
 // Rows yields the rows of a query in order, each once, or ends with an error.
 func (v *View) Rows(ctx context.Context, q Query) iter.Seq2[Row, error] {
@@ -163,12 +187,10 @@ func (r *Read) prepare(ctx context.Context) error {
 // Run passes each row to out, which must copy what it keeps. It returns nil once out has returned false.
 func (r *Read) Run(ctx context.Context, out func(*Row) bool) error {
 	r.began, r.out = time.Now(), out
-	if r.q.Cursor != nil {
-		defer r.q.Cursor.stopWatching()
-	}
+	defer r.mode.stopWatching()
 	for {
 		r.beginRound()
-		err := r.endRound(ctx, r.round(ctx))
+		err := r.mode.endRound(ctx, r.round(ctx))
 		if errors.Is(err, errNextRound) {
 			continue
 		}
@@ -182,43 +204,41 @@ func (r *Read) Run(ctx context.Context, out func(*Row) bool) error {
 
 // round reads as far as one source allows. It returns nil if the read is complete.
 func (r *Read) round(ctx context.Context) error {
-	if r.q.Cursor != nil {
-		if err := r.catchUp(ctx); err != nil {
-			return err
-		}
-		if r.cursor.finished {
-			return nil
-		}
+	if err := r.mode.startRound(ctx); err != nil {
+		return err
 	}
 	var err error
 	switch at := r.chooseOwner(ctx); {
 	case at.Term != 0:
-		err = r.readLog(ctx, at)
+		err = r.mode.readLog(ctx, at)
 	case at.Owner != "":
-		err = r.readOwner(ctx, at)
+		err = r.mode.readOwner(ctx, at)
 	default:
-		return r.readWithoutOwner(ctx, nil)
+		return r.mode.readWithoutOwner(ctx, nil)
 	}
 	if failure, ok := errors.AsType[ownerFailure](err); ok {
-		return r.readWithoutOwner(ctx, failure.cause)
-	}
-	if err == nil && r.waits() {
-		return r.stayAtOwner()
+		return r.mode.readWithoutOwner(ctx, failure.cause)
 	}
 	return err
 }
 
-// endRound returns errNextRound if the read can get past the end of a round.
+func (*Read) startRound(context.Context) error { return nil }
+func (*Read) stopWatching()                    {}
+
 func (r *Read) endRound(ctx context.Context, err error) error {
-	if errors.Is(err, errStop) {
+	return r.skipMissing(r.continueAfter(r.verifyRound(ctx, err)))
+}
+
+// verifyRound makes a round without rows report a fork too.
+func (r *Read) verifyRound(ctx context.Context, err error) error {
+	if errors.Is(err, errStop) || errors.Is(err, errNextRound) {
 		return err
 	}
-	if !errors.Is(err, errNextRound) {
-		err = cmp.Or(r.verify(ctx), err) // a read without rows must report a fork too
-	}
-	if r.q.Cursor != nil {
-		err = r.endCursorRound(ctx, err)
-	}
+	return cmp.Or(r.verify(ctx), err)
+}
+
+// continueAfter handles the errors with which a Kafka transaction ends a round.
+func (r *Read) continueAfter(err error) error {
 	callerRereads := r.q.Prefix != nil && r.q.Prefix.BeforePlans != nil
 	switch {
 	case errors.Is(err, ErrReread) && !callerRereads:
@@ -226,7 +246,7 @@ func (r *Read) endRound(ctx context.Context, err error) error {
 	case errors.Is(err, errOpen):
 		return r.stopAtOpen()
 	}
-	return r.skipMissing(err)
+	return err
 }
 
 // chooseOwner is the choice of source. It returns an origin with a term for this process's disk,
@@ -236,11 +256,11 @@ func (r *Read) chooseOwner(ctx context.Context) Origin {
 	if r.q.Published {
 		return Origin{}
 	}
-	if r.q.Local || r.q.Cursor != nil {
-		// A cursor prefers an owner even if the mirror has all rows, because it delivers them sooner.
+	if r.q.Local || r.q.Cursor != nil || r.q.Follow != nil {
+		// A read that can wait prefers an owner even if the mirror has all rows, because it delivers them sooner.
 		at := Origin{Chain: r.chain, Term: v.LogOf(r.chain).Term}
-		if at.Term == 0 && !r.q.Local && v.Owners != nil {
-			at.Owner = v.Owners.Recent(ctx, r.chain)
+		if at.Term == 0 && !r.q.Local {
+			at.Owner = v.recentOwner(ctx, r.chain)
 		}
 		return at
 	}
@@ -256,9 +276,6 @@ func (r *Read) chooseOwner(ctx context.Context) Origin {
 // readWithoutOwner reads the bucket and the mirror, and decides whether that completes the read.
 // failure is why the owner's rows could not be read in this round, or nil if it was not tried.
 func (r *Read) readWithoutOwner(ctx context.Context, failure error) error {
-	if r.waits() {
-		return r.pollWithoutOwner(ctx)
-	}
 	tried, isCursor := r.origin, r.q.Cursor != nil
 	if failure != nil || isCursor {
 		r.origin = r.view.locate(ctx, &r.q) // before the rows, so that an upload in between hides none

@@ -8,10 +8,12 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/mirror"
+	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/localtier"
@@ -30,14 +32,18 @@ type Reader struct {
 
 	// LogOf returns the log of a chain if the process owns it now.
 	LogOf func(segment.Chain) Log
-	// StreamLog returns the log that takes a stream's appends now, which may be in a later epoch than a View.
-	StreamLog func(stream string) Log
+	// Newest returns a view of the epoch that the process serves now, which may be later than that of another View.
+	Newest func() View
 	// ShardsIn returns the shard count of an epoch, or an error if there is no such epoch.
 	ShardsIn func(context.Context, segment.Epoch) (uint32, error)
 	// HoldLimit is how long a read waits for a shard that is moving.
 	HoldLimit func() time.Duration
 	// Poll is how often a waiting read without an owner polls the catalog.
 	Poll time.Duration
+	// Delays lengthen the time limits of a waiting read.
+	Delays func() latency.Delays
+	// DeletedWithin reports whether a recent event records a delete that can cover a stream.
+	DeletedWithin func(ctx context.Context, stream string, ago time.Duration) (bool, error)
 	// Indexed means that the catalog is a snapshot of a bucket, so no owner is ever needed.
 	Indexed bool
 	// MayLag means that a View can be of an earlier epoch than the newest one, as in a command.
@@ -46,11 +52,22 @@ type Reader struct {
 	plans          recentPlans
 	sharedRefs     sharedRefs
 	noUnmarkedLoss atomic.Bool // see allUnmarkedLosses
+
+	// These are what waiting reads share.
+	Pace        Pace
+	heap        memlimit.Heap
+	watchers    watchers
+	tips        tips
+	mirrorTails mirrorTails
+	deletes     deleteWatches
 }
 
-// SizeCaches lets repeated reads keep plans and rows of the given sizes. It must precede the first read.
-func (r *Reader) SizeCaches(planBytes, rowBytes int64) {
-	r.plans.catalog, r.plans.maxBytes, r.sharedRefs.maxBytes = r.Catalog, planBytes, rowBytes
+// Share lets reads wait for rows, and keep plans and rows within their shares of a heap. It must precede the first read.
+func (r *Reader) Share(heap memlimit.Heap) {
+	r.heap, r.plans.catalog, r.plans.maxBytes, r.sharedRefs.maxBytes = heap, r.Catalog, heap.RecentPlans(), heap.SharedRefs()
+	r.tips.reader = r
+	r.watchers.reader, r.watchers.byLog = r, map[watched]*watcher{}
+	r.mirrorTails.reader, r.mirrorTails.byChain = r, map[segment.Chain]*polledChain{}
 }
 
 // View is a Reader in one epoch, for one caller.
@@ -95,6 +112,14 @@ type Log struct {
 	Term  segment.Term
 	Disk  Disk
 }
+
+// logID identifies a Log, whose Disk may not be comparable.
+type logID struct {
+	chain segment.Chain
+	term  segment.Term
+}
+
+func (l Log) id() logID { return logID{l.Chain, l.Term} }
 
 // Exists reports whether l is a log, and not the zero value.
 func (l Log) Exists() bool { return l.Term != 0 }

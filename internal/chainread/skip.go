@@ -13,9 +13,6 @@ func (r *Read) skipMissing(err error) error {
 	if err == nil || r.interrupted {
 		return err
 	}
-	if r.q.Cursor != nil { // it has applied them, because it must store where it continues
-		return err
-	}
 	if next, ok := r.afterMissing(err); ok {
 		r.q.From, r.next = next, next
 		return errNextRound

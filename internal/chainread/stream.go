@@ -44,17 +44,10 @@ const (
 	bucketOnly                 // the disk has failed
 )
 
-// atStart reports whether the read wants the first live row, wherever that is.
-func (s *streamSource) atStart() bool { return !s.read.advanced && s.read.q.From == segment.Pos{} }
-
 func (s *streamSource) bounds() coldload.Bounds {
 	b := s.read.q.bounds()
 	b.Limit = s.read.sourceLimit()
 	return b
-}
-
-func (s *streamSource) check(ctx context.Context, tok segment.Token) error {
-	return s.view.Bucket.Check(ctx, s.name, tok)
 }
 
 func (s *streamSource) readBucket(ctx context.Context) error {
@@ -98,7 +91,7 @@ func (s *streamSource) readDisk(ctx context.Context, log Log) (err error) {
 // stream of this name. A read that has reached a row of the present stream is past those.
 func (s *streamSource) checkDisk(ctx context.Context, trims *TrimFilter) error {
 	next := s.read.next
-	pastForgotten := !s.atStart() && forgotten.IsResumed(next)
+	pastForgotten := !s.read.atStart() && forgotten.IsResumed(next)
 	if s.publishedRows == leftToDisk || pastForgotten {
 		return nil
 	}
@@ -151,9 +144,9 @@ func (s *streamSource) readRefs(ctx context.Context, b coldload.Bounds) error {
 	switch {
 	case r.interrupted:
 		return err
-	case errors.Is(err, errPastEnd), errors.Is(err, catalog.ErrNotFound):
+	case errors.Is(err, errPastEnd), errors.Is(err, catalog.ErrNotFound) && !r.q.wasListed:
 		return nil
-	case gone != nil && s.atStart() && errors.Is(err, forgotten.ErrGap):
+	case gone != nil && s.read.atStart() && errors.Is(err, forgotten.ErrGap):
 		r.next, b.Plan = gone.First, nil
 		return s.readRefs(ctx, b)
 	case gone != nil && r.next == segment.Pos{} && errors.Is(err, coldload.ErrDeleted):

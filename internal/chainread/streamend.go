@@ -61,7 +61,7 @@ func (v *View) CountBack(ctx context.Context, stream string, r Range) (start seg
 }
 
 func (v *View) findEnd(ctx context.Context, stream string, r *Range, follow bool) (end streamEnd, err error) {
-	search := localSearch{catalog: v.Catalog, log: v.StreamLog(stream), stream: stream, want: r, cold: r.bounds()}
+	search := localSearch{catalog: v.Catalog, log: v.LogOf(v.NewestChain(Selection{Stream: stream})), stream: stream, want: r, cold: r.bounds()}
 	if search.log.Exists() && !r.Published {
 		switch err := search.run(ctx); {
 		case err == nil:

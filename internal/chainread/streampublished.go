@@ -80,7 +80,7 @@ func (s *streamSource) readUpTo(ctx context.Context, disk segment.Pos, b coldloa
 // position. One from an explicit first position cannot: checkDisk would take it to be past the rows
 // of a forgotten stream.
 func (s *streamSource) maySkipToDisk() bool {
-	return s.log.Exists() && (s.atStart() || forgotten.IsResumed(s.read.next))
+	return s.log.Exists() && (s.read.atStart() || forgotten.IsResumed(s.read.next))
 }
 
 // cleanedFrom reports whether a ref or a later one may have cleaned rows, which the disk would still
@@ -122,7 +122,7 @@ func (s *streamSource) diskStart(ctx context.Context) (segment.Pos, bool) {
 
 // missesNothing reports whether no forgotten stream can have had a row that a resumed read wants.
 func (s *streamSource) missesNothing(ctx context.Context, p *catalog.Plan) bool {
-	if s.atStart() {
+	if s.read.atStart() {
 		return true
 	}
 	next, err := forgotten.SkipGap(ctx, s.view.Catalog, s.name, s.read.next, p)

@@ -8,7 +8,7 @@ import (
 func TestSharedRefsStayWithinTheirShare(t *testing.T) {
 	const share = 4 << 20
 	var r Reader
-	r.SizeCaches(0, share)
+	r.sharedRefs.maxBytes = share
 	var peak int64
 	for i := range 4096 {
 		r.sharedRefs.entry(sharedKey{object: strconv.Itoa(i)}, maxSharedRef)

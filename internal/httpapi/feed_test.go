@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/chainread"
+	"github.com/strandline/strandline/internal/chainread/feed"
 	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/objstore"
@@ -40,7 +41,7 @@ func TestFollowersShareOneGetPerSlot(t *testing.T) {
 			const slots = 3
 			before := s.stores[0].Counters().Requests[objstore.OpGet]
 			for i := range slots {
-				large := strings.Repeat("x", i/2*broker.PageBytes) // the last slot takes two pages
+				large := strings.Repeat("x", i/2*feed.PageBytes) // the last slot takes two pages
 				s.append("a", large, fmt.Sprint(i))
 				s.flush()
 				for _, f := range followers {
@@ -173,11 +174,11 @@ func TestStalledLoadsYieldAndHonourTrims(t *testing.T) {
 		g.last.Store(500)
 		_, follow := g.serve(t)
 		var stalled []net.Conn
-		for i := range broker.MaxCatchUps {
+		for i := range feed.MaxCatchUps {
 			stalled = append(stalled, follow(fmt.Sprint(i), 500))
 		}
 		began := time.Now()
-		if n := rowsIn(follow("other", 10)); n != 10 || time.Since(began) > broker.LoadPatience {
+		if n := rowsIn(follow("other", 10)); n != 10 || time.Since(began) > feed.LoadPatience {
 			t.Errorf("%d rows after waiting %v", n, time.Since(began))
 		}
 		if n := rowsIn(stalled[0]); n != 500 {
@@ -185,7 +186,7 @@ func TestStalledLoadsYieldAndHonourTrims(t *testing.T) {
 		}
 		g.liveFrom.Store(400)
 		time.Sleep(2 * chainread.TrimCheckEvery)
-		if body, err := io.ReadAll(stalled[1]); err != nil || len(body) > 2*broker.PageBytes || !strings.Contains(string(body), `"trimmed"`) {
+		if body, err := io.ReadAll(stalled[1]); err != nil || len(body) > 2*feed.PageBytes || !strings.Contains(string(body), `"trimmed"`) {
 			t.Errorf("%d bytes after a trim, want one page and an error: %v", len(body), err)
 		}
 	})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread/feed"
 	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/segment"
@@ -17,14 +18,14 @@ import (
 const resumeHeader = "Strandline-Resume"
 
 // follow serves a request with follow=true.
-func (s *server) follow(w http.ResponseWriter, r *http.Request, b *bounds, run func(broker.Sink) error) {
+func (s *server) follow(w http.ResponseWriter, r *http.Request, b *bounds, run func(feed.Sink) error) {
 	if !take(s.places.follows, accountOf(w), func() { s.followAdmitted(w, r, b, run) }) {
 		busy(w)
 	}
 }
 
 // followAdmitted is follow for a request that already counts as a follower.
-func (s *server) followAdmitted(w http.ResponseWriter, r *http.Request, b *bounds, run func(broker.Sink) error) {
+func (s *server) followAdmitted(w http.ResponseWriter, r *http.Request, b *bounds, run func(feed.Sink) error) {
 	events, err := wantsEvents(r.Header)
 	if b.format == rowformat.Logs {
 		events, err = false, mustAccept(r.Header, "text/plain")

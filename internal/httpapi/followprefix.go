@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread/feed"
 	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/segment"
@@ -83,7 +84,7 @@ func (s *server) followPrefix(w http.ResponseWriter, r *http.Request) error {
 		q.Follow, q.Limit = false, 1
 	}
 	if b.format == rowformat.Logs {
-		s.followAdmitted(w, r, &bounds{format: b.format, manyStreams: true}, func(out broker.Sink) error {
+		s.followAdmitted(w, r, &bounds{format: b.format, manyStreams: true}, func(out feed.Sink) error {
 			return session.FollowPrefix(r.Context(), q, func(rows [][]broker.Row, _ string) error {
 				markOmissions(w, b.filter)
 				return sendBatch(out, rows)
@@ -124,7 +125,7 @@ func (s *server) followPrefix(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-func sendBatch(out broker.Sink, batch [][]broker.Row) error {
+func sendBatch(out feed.Sink, batch [][]broker.Row) error {
 	for _, rows := range batch {
 		for i := range rows {
 			if err := out.Row(&rows[i]); err != nil {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread/feed"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/segment"
 )
@@ -44,7 +44,7 @@ func TestFollowBeats(t *testing.T) {
 					t.Fatalf("%s: %q", accept, lines.Text())
 				}
 			}
-			if took := time.Since(began); took != 4*broker.HeartbeatEvery {
+			if took := time.Since(began); took != 4*feed.HeartbeatEvery {
 				t.Errorf("%s: four beats took %v", accept, took)
 			}
 			if n := s.Broker.Stats().Polls - asked; n < 58 || n > 62 {
@@ -119,7 +119,7 @@ func TestFollowStuckClients(t *testing.T) {
 			return conn
 		}
 		var stuck []net.Conn
-		for range 2 * broker.MaxCatchUps {
+		for range 2 * feed.MaxCatchUps {
 			stuck = append(stuck, follow(int(p.rows)))
 		}
 		synctest.Wait()

@@ -19,6 +19,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/streams/streamops"
@@ -226,7 +227,7 @@ func TestFollowersWithoutTheOwnerGetMirroredRowsOnce(t *testing.T) {
 			time.Sleep(time.Duration(i) * 7 * time.Millisecond)
 		}
 		time.Sleep(time.Minute)
-		if reads, pieces := s.table.reads.Load(), s.table.pieces.Load(); reads > int64(time.Since(began)/broker.MirrorPoll)+2 || pieces > appends {
+		if reads, pieces := s.table.reads.Load(), s.table.pieces.Load(); reads > int64(time.Since(began)/chainread.MirrorPoll)+2 || pieces > appends {
 			t.Errorf("%d reads of the mirror in %v returned %d pieces of %d appends", reads, time.Since(began), pieces, appends)
 		}
 		for _, f := range slices.Concat(followers[a], followers[b]) {

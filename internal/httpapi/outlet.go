@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread/feed"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/segment"
@@ -136,13 +137,13 @@ func (o *outlet) appendPosition() bool {
 	return true
 }
 
-// Format implements broker.Sink. Server-sent events carry the same lines as NDJSON.
-func (o *outlet) Format() broker.Format {
+// Format implements feed.Sink. Server-sent events carry the same lines as NDJSON.
+func (o *outlet) Format() feed.Format {
 	if logs := o.logs; logs != nil {
-		return broker.Format{Name: "logs", Append: func(buf []byte, row *broker.Row) []byte { return logs.Append(buf, row.Stream, &row.Row) }}
+		return feed.Format{Name: "logs", Append: func(buf []byte, row *broker.Row) []byte { return logs.Append(buf, row.Stream, &row.Row) }}
 	}
 	expose := o.expose // other followers may use the format after this one has ended
-	return broker.Format{Name: "ndjson", Append: func(buf []byte, row *broker.Row) []byte {
+	return feed.Format{Name: "ndjson", Append: func(buf []byte, row *broker.Row) []byte {
 		return appendFollowed(buf, row, row.Token().String(), expose)
 	}}
 }
@@ -157,7 +158,7 @@ func appendFollowed(buf []byte, row *broker.Row, token string, expose func(strin
 	return appendLine(buf, &exposed, token)
 }
 
-// Start implements broker.Sink.
+// Start implements feed.Sink.
 func (o *outlet) Start(start broker.Start) {
 	setOrigin(o.w, start.Origin)
 	if start.Resume != nil {
@@ -191,7 +192,7 @@ func (o *outlet) head() {
 	}
 }
 
-// Row implements broker.Sink.
+// Row implements feed.Sink.
 func (o *outlet) Row(row *broker.Row) error {
 	o.head()
 	o.omitted = segment.Token{}
@@ -225,8 +226,8 @@ func (o *outlet) beginEvent(token string) {
 	o.buf = append(o.buf, "\nevent: row\ndata: "...)
 }
 
-// Shared implements broker.Sink. It writes the rows without a copy per follower.
-func (o *outlet) Shared(rows broker.Encoded) error {
+// Shared implements feed.Sink. It writes the rows without a copy per follower.
+func (o *outlet) Shared(rows feed.Encoded) error {
 	o.head()
 	if o.logs != nil || !o.events && o.decoder.schemas == nil {
 		return o.writeShared(rows.Bytes())
@@ -256,7 +257,7 @@ func (o *outlet) writeShared(b []byte) error {
 	return o.send(b)
 }
 
-// Flush implements broker.Sink.
+// Flush implements feed.Sink.
 func (o *outlet) Flush() error {
 	o.head()
 	if err := o.write(); err != nil {
@@ -268,7 +269,7 @@ func (o *outlet) Flush() error {
 	return err
 }
 
-// Heartbeat implements broker.Sink.
+// Heartbeat implements feed.Sink.
 func (o *outlet) Heartbeat() error {
 	o.head()
 	switch {

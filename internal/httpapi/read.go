@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread/feed"
 	"github.com/strandline/strandline/internal/rowformat"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/segment"
@@ -75,7 +76,7 @@ func (s *server) read(w http.ResponseWriter, r *http.Request) {
 	}
 	noteAssumedUTC(w, b.assumedUTC)
 	if b.follow {
-		s.follow(w, r, &b, func(out broker.Sink) error { return session.Follow(r.Context(), stream, b.Range, out) })
+		s.follow(w, r, &b, func(out feed.Sink) error { return session.Follow(r.Context(), stream, b.Range, out) })
 		return
 	}
 	s.reading(func(w http.ResponseWriter, r *http.Request) {

@@ -19,12 +19,13 @@ import (
 	"github.com/strandline/strandline/internal/base/rowline"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread/feed"
 	"github.com/strandline/strandline/segment"
 )
 
 const (
 	// upstreamSilence is how long an owner may send nothing, not even a heartbeat.
-	upstreamSilence = 3 * broker.HeartbeatEvery
+	upstreamSilence = 3 * feed.HeartbeatEvery
 	// upstreamBufferBytes saves most system calls of a long read.
 	upstreamBufferBytes = 32 << 10
 	// maxLineBytes fits the largest row with every byte escaped.

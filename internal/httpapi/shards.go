@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread/feed"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -55,7 +56,7 @@ func (s *server) shardRows(w http.ResponseWriter, r *http.Request, session *brok
 	noteAssumedUTC(w, b.assumedUTC)
 	s.decodeFields(r, session, b.filter)
 	if b.follow {
-		s.follow(w, r, &b, func(out broker.Sink) error { return session.FollowShard(r.Context(), ref, b.Range, out) })
+		s.follow(w, r, &b, func(out feed.Sink) error { return session.FollowShard(r.Context(), ref, b.Range, out) })
 		return nil
 	}
 	s.reading(func(w http.ResponseWriter, r *http.Request) {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread/feed"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/recovery/check"
@@ -219,7 +220,7 @@ func TestFollowersWaitForTransactions(t *testing.T) {
 		now, limited := s.follower(broker.Range{FromEnd: true}), s.follower(broker.Range{FromEnd: true, Tail: 1, Limit: 3})
 		first.write("d").commit()
 		all("b")
-		time.Sleep(2 * broker.HeartbeatEvery)
+		time.Sleep(2 * feed.HeartbeatEvery)
 		second.abort()
 		all("c d")
 		now("b c d")

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 )
 
 // sessionSweep is how often a session examines its idle partitions, which keeps their ends loaded.
@@ -37,9 +37,9 @@ type FetchSession struct {
 	active   []*fetchEntry            // in the order of the last fetch's results
 	maxBytes int                      // the sum of the entries' limits
 	turns    int64
-	listed   []*fetchEntry          // in the order of the last SetAll
-	logs     []*broker.Subscription // one for each watcher that announces the entries' rows
-	changes  uint64                 // Service.changes when the idle entries were last examined
+	listed   []*fetchEntry             // in the order of the last SetAll
+	logs     []*chainread.Subscription // one for each watcher that announces the entries' rows
+	changes  uint64                    // Service.changes when the idle entries were last examined
 	swept    time.Time
 	// rulesChanged is closed if the ACLs have changed since the entries were checked.
 	rulesChanged <-chan struct{}
@@ -57,7 +57,7 @@ type fetchEntry struct {
 	turn     int64 // lower ones are read first
 
 	open *partition
-	sub  *broker.Subscription
+	sub  *chainread.Subscription
 	left bookmark // where its last read ended; other consumers cannot evict it
 
 	sentStart, sentEnd, sentStable int64
@@ -198,8 +198,8 @@ func (s *FetchSession) activate(e *fetchEntry) {
 // begin activates every partition that has changed before the call.
 func (s *FetchSession) begin(ctx context.Context, changes uint64) {
 	sweep := time.Since(s.swept) >= sessionSweep
-	s.logs = slices.DeleteFunc(s.logs, (*broker.Subscription).Unused)
-	if slices.ContainsFunc(s.logs, func(sub *broker.Subscription) bool { return !sub.CatchUp(ctx) }) {
+	s.logs = slices.DeleteFunc(s.logs, (*chainread.Subscription).Unused)
+	if slices.ContainsFunc(s.logs, func(sub *chainread.Subscription) bool { return !sub.CatchUp(ctx) }) {
 		s.Close()
 		sweep = true
 	}

@@ -1,4 +1,4 @@
-package broker
+package feed
 
 import (
 	"context"
@@ -19,7 +19,7 @@ type feedTrims struct {
 
 // isLive reports whether no trim, delete, erasure or retention up to the given time affects a page.
 func (f *feed) isLive(ctx context.Context, p *page, at time.Time) (bool, error) {
-	if len(p.rows) == 0 || f.checkedSince(p, at) {
+	if f.checkedSince(p, at) {
 		return true, nil
 	}
 	t := &f.trims
@@ -34,7 +34,7 @@ func (f *feed) isLive(ctx context.Context, p *page, at time.Time) (bool, error) 
 		return true, nil
 	}
 	if t.loadedAt.Before(at) {
-		t.loadedAt, t.deleted = time.Now(), f.cache.rows.NewDeletedRows()
+		t.loadedAt, t.deleted = time.Now(), f.cache.reader.NewDeletedRows()
 	}
 	if deleted, err := t.deleted.HasAny(ctx, p.chain, p.rows[0].seq, p.eachRow); deleted || err != nil {
 		return false, err
@@ -43,6 +43,16 @@ func (f *feed) isLive(ctx context.Context, p *page, at time.Time) (bool, error) 
 	defer f.cache.mu.Unlock()
 	p.liveAt = t.loadedAt
 	return true, nil
+}
+
+// dropOutdated is called for a page with a deleted row. The load's other pages are as old, and so is a read in progress.
+func (f *feed) dropOutdated(l *load) {
+	f.cache.mu.Lock()
+	defer f.cache.mu.Unlock()
+	if l.at.State == chainread.Reading {
+		l.halt()
+	}
+	l.dropPages()
 }
 
 func (f *feed) checkedSince(p *page, at time.Time) bool {

@@ -1,9 +1,10 @@
-package broker
+package chainread
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,14 +12,11 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/catalog/dbsession"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/segment"
 )
-
-// DefaultFollowPoll is the default of Options.FollowPoll.
-const DefaultFollowPoll = time.Second
 
 // tipTime limits one poll.
 const tipTime = 10 * time.Second
@@ -35,16 +33,14 @@ type tip struct {
 
 func (t tip) hasRows() bool { return t.liveFrom.Less(t.next) }
 
-// tips polls the catalog for followers, once per interval for each chain and once for all streams.
+// tips polls the catalog for waiting reads, once per interval for each chain and once for all streams.
 type tips struct {
-	catalog catalog.Catalog
-	every   time.Duration
-	delays  func() latency.Delays
-	polls   atomic.Int64 // queries so far
+	reader *Reader
+	polls  atomic.Int64 // queries so far
 
 	mu    sync.Mutex
 	began time.Time
-	of    map[string]*followed
+	of    map[Selection]*followed
 }
 
 // followed is a stream or chain that has followers.
@@ -58,11 +54,9 @@ type poll struct {
 	turn   int64
 	number int64         // counts all polls
 	done   chan struct{} // closed once tips and err are set
-	tips   map[string]tip
+	tips   map[Selection]tip
 	err    error
 }
-
-const streamKeyPrefix = "stream "
 
 func streamTip(st *catalog.Stream) tip {
 	if st.Last == (segment.Pos{}) {
@@ -71,12 +65,31 @@ func streamTip(st *catalog.Stream) tip {
 	return tip{next: st.Last.Next(), deletedBefore: deletedBefore(st), liveFrom: st.LiveFrom}
 }
 
-// hold registers a follower until release is called.
-func (t *tips) hold(key string) (release func()) {
+// tipOf makes one query. A stream that the catalog lacks has the zero tip.
+func (r *Reader) tipOf(ctx context.Context, of Selection) (tip, error) {
+	if of.Stream != "" {
+		st, err := r.Catalog.Stream(ctx, of.Stream)
+		if errors.Is(err, catalog.ErrNotFound) {
+			return tip{}, nil
+		}
+		return streamTip(&st), err
+	}
+	row, err := r.Catalog.Chain(witness.Reading(ctx, of.Chain), of.Chain)
+	if err != nil {
+		return tip{}, fmt.Errorf("read chain %s: %w", of.Chain, err)
+	}
+	return tip{next: segment.Pos{Epoch: of.Chain.Epoch, Seq: max(row.NextSeq, 1)}, closed: row.Closed}, nil
+}
+
+// Polls counts the queries of the catalog and the mirror that waiting reads have shared.
+func (r *Reader) Polls() int64 { return r.tips.polls.Load() }
+
+// hold registers a waiting read until release is called.
+func (t *tips) hold(key Selection) (release func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.of == nil {
-		t.of, t.began = map[string]*followed{}, time.Now()
+		t.of, t.began = map[Selection]*followed{}, time.Now()
 	}
 	if t.of[key] == nil {
 		t.of[key] = &followed{}
@@ -91,36 +104,31 @@ func (t *tips) hold(key string) (release func()) {
 	}
 }
 
-// turn returns the number of the current polling interval, and the time until the next.
-func (t *tips) turn(key string) (turn int64, left time.Duration) {
-	if strings.HasPrefix(key, streamKeyPrefix) {
-		key = streamKeyPrefix // streams are polled together
-	}
-	since := time.Since(t.began) + time.Duration(xxhash.Sum64String(key)%uint64(t.every)) //nolint:gosec // below every
-	return int64(since / t.every), t.every - since%t.every
+// turn returns the number of the current polling interval, and the time until the next. Streams have no chain, so they are polled together.
+func (t *tips) turn(key Selection) (turn int64, left time.Duration) {
+	every := t.reader.Poll
+	since := time.Since(t.began) + time.Duration(xxhash.Sum64String(key.Chain.String())%uint64(every)) //nolint:gosec // below every
+	return int64(since / every), every - since%every
 }
 
 // serves reports whether a poll is of an interval, and began after another.
 func (p *poll) serves(turn, after int64) bool { return p.turn == turn && p.number > after }
 
-// tipGetter is tips.get or tips.getAlone.
-type tipGetter func(ctx context.Context, key string, after int64, query func(context.Context) (tip, error)) (tip, error)
-
 // get returns the tip as of this interval, and as of a poll with a higher number than after. The
 // first caller that needs a query runs it.
-func (t *tips) get(ctx context.Context, key string, after int64, query func(context.Context) (tip, error)) (tip, error) {
-	return t.share(ctx, key, after, query, func(p *poll) []string { return t.assign(key, p, after) })
+func (t *tips) get(ctx context.Context, key Selection, after int64) (tip, error) {
+	return t.share(ctx, key, after, func(p *poll) []string { return t.assign(key, p, after) })
 }
 
 // getAlone is get, but its query covers no other stream.
-func (t *tips) getAlone(ctx context.Context, key string, after int64, query func(context.Context) (tip, error)) (tip, error) {
-	return t.share(ctx, key, after, query, func(p *poll) []string {
+func (t *tips) getAlone(ctx context.Context, key Selection, after int64) (tip, error) {
+	return t.share(ctx, key, after, func(p *poll) []string {
 		t.of[key].poll = p
 		return nil
 	})
 }
 
-func (t *tips) share(ctx context.Context, key string, after int64, query func(context.Context) (tip, error), assign func(*poll) []string) (tip, error) {
+func (t *tips) share(ctx context.Context, key Selection, after int64, assign func(*poll) []string) (tip, error) {
 	t.mu.Lock()
 	turn, _ := t.turn(key)
 	p := t.of[key].poll
@@ -134,44 +142,44 @@ func (t *tips) share(ctx context.Context, key string, after int64, query func(co
 			return tip{}, context.Cause(ctx)
 		}
 	}
-	p = &poll{turn: turn, number: t.polls.Add(1), done: make(chan struct{}), tips: map[string]tip{}}
+	p = &poll{turn: turn, number: t.polls.Add(1), done: make(chan struct{}), tips: map[Selection]tip{}}
 	streams := assign(p)
 	t.mu.Unlock()
 	defer close(p.done)
 	// Other followers wait for the result, so the query outlives this caller.
-	ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), t.delays().ForBoth(tipTime))
+	ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), t.reader.Delays().ForBoth(tipTime))
 	defer cancel()
 	if len(streams) > 1 {
 		p.err = t.findStreams(ctx, streams, p.tips)
 	} else {
-		p.tips[key], p.err = query(ctx)
+		p.tips[key], p.err = t.reader.tipOf(ctx, key)
 	}
 	return p.tips[key], p.err
 }
 
 // assign makes p the poll of key. For a stream that was polled before, p also covers all other
 // such streams, and assign returns their names. The caller holds mu.
-func (t *tips) assign(key string, p *poll, after int64) (streams []string) {
-	if l := t.of[key]; l.poll == nil || !strings.HasPrefix(key, streamKeyPrefix) {
+func (t *tips) assign(key Selection, p *poll, after int64) (streams []string) {
+	if l := t.of[key]; l.poll == nil || key.Stream == "" {
 		l.poll = p
 		return nil
 	}
 	for key, l := range t.of {
-		if name, ok := strings.CutPrefix(key, streamKeyPrefix); ok && l.poll != nil && !l.poll.serves(p.turn, after) {
-			l.poll, streams = p, append(streams, name)
+		if key.Stream != "" && l.poll != nil && !l.poll.serves(p.turn, after) {
+			l.poll, streams = p, append(streams, key.Stream)
 		}
 	}
 	return streams
 }
 
-func (t *tips) findStreams(ctx context.Context, names []string, into map[string]tip) error {
+func (t *tips) findStreams(ctx context.Context, names []string, into map[Selection]tip) error {
 	for names := range slices.Chunk(names, catalog.MaxPage) {
-		streams, err := t.catalog.FindStreams(ctx, names)
+		streams, err := t.reader.Catalog.FindStreams(ctx, names)
 		if err != nil {
 			return err
 		}
 		for i := range streams {
-			into[streamKeyPrefix+streams[i].Name] = streamTip(&streams[i])
+			into[Selection{Stream: streams[i].Name}] = streamTip(&streams[i])
 		}
 	}
 	return nil

@@ -1,4 +1,4 @@
-package broker
+package chainread
 
 import (
 	"sync"
@@ -6,6 +6,8 @@ import (
 )
 
 const (
+	// followPause is the longest time for which new rows are held, so that one delivery covers many commits.
+	followPause = 20 * time.Millisecond
 	// deliveryCost limits a process to 2,000 immediate deliveries per second, which take a few
 	// percent of a core. Beyond that, each delivery covers several commits.
 	deliveryCost = 500 * time.Microsecond
@@ -15,16 +17,16 @@ const (
 	maxPaceDebt = 5 * followPause
 )
 
-// followPace decides when new rows are passed on to followers and waiting pulls: at once while the
+// Pace decides when new rows are passed on to followers and waiting pulls: at once while the
 // process makes few deliveries, and at least every followPause however many it makes. All shards
 // share it, so that their number does not multiply the cost. It is safe for concurrent use.
-type followPace struct {
+type Pace struct {
 	mu     sync.Mutex
 	paidAt time.Time // when the deliveries so far are within the rate
 }
 
-// charge counts deliveries, each of which wakes one client's goroutine.
-func (p *followPace) charge(deliveries int) {
+// Charge counts deliveries, each of which wakes one client's goroutine.
+func (p *Pace) Charge(deliveries int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
@@ -32,8 +34,8 @@ func (p *followPace) charge(deliveries int) {
 	p.paidAt = now.Add(min(debt, maxPaceDebt))
 }
 
-// pause returns how long a source must hold new rows, given when it last passed any on.
-func (p *followPace) pause(last time.Time) time.Duration {
+// Pause returns how long a source must hold new rows, given when it last passed any on.
+func (p *Pace) Pause(last time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()

@@ -1,11 +1,11 @@
-package broker
+package feed
 
 import (
-	"context"
 	"encoding/binary"
 	"iter"
 
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -15,9 +15,9 @@ type Sink interface {
 	Format() Format
 	// Start is called once, before the methods below. It must not send anything, because the
 	// follow can still be refused.
-	Start(Start)
+	Start(chainread.Start)
 	// Row buffers one row. It may send the buffer.
-	Row(row *Row) error
+	Row(row *chainread.Row) error
 	// Shared sends rows that are already encoded.
 	Shared(rows Encoded) error
 	// Flush sends what is buffered. The first call also tells the client that the follow was accepted.
@@ -29,7 +29,7 @@ type Sink interface {
 // Format encodes rows. Followers whose formats have the same name share encoded rows.
 type Format struct {
 	Name   string
-	Append func(buf []byte, row *Row) []byte
+	Append func(buf []byte, row *chainread.Row) []byte
 }
 
 // Encoded are consecutive rows in a sink's format. Other followers use the same bytes.
@@ -50,36 +50,36 @@ func (e Encoded) All(yield func(segment.Token, []byte) bool) {
 	}
 }
 
-// FollowRows is Follow as an iterator, for callers in this process.
-func (s *Session) FollowRows(ctx context.Context, stream string, r Range, started func(Start)) iter.Seq2[Row, error] {
-	return func(yield func(Row, error) bool) {
+// Rows yields what a follow sends to its sink.
+func Rows(follow func(Sink) error, started func(chainread.Start)) iter.Seq2[chainread.Row, error] {
+	return func(yield func(chainread.Row, error) bool) {
 		out := &yieldSink{yield: yield, started: started}
-		if err := s.Follow(ctx, stream, r, out); err != nil && !out.done {
-			yield(Row{}, err)
+		if err := follow(out); err != nil && !out.done {
+			yield(chainread.Row{}, err)
 		}
 	}
 }
 
 // yieldSink passes rows to an iterator's caller.
 type yieldSink struct {
-	yield   func(Row, error) bool
-	started func(Start)
+	yield   func(chainread.Row, error) bool
+	started func(chainread.Start)
 	done    bool
 }
 
 // plainFormat stores the length of the transaction ID, the ID and the payload. A page has the other fields.
 func plainFormat() Format {
-	return Format{Name: "rows", Append: func(buf []byte, row *Row) []byte {
+	return Format{Name: "rows", Append: func(buf []byte, row *chainread.Row) []byte {
 		return append(append(binary.AppendUvarint(buf, uint64(len(row.Txn))), row.Txn...), row.Payload...)
 	}}
 }
 
-func (*yieldSink) Format() Format   { return plainFormat() }
-func (y *yieldSink) Start(s Start)  { y.started(s) }
-func (*yieldSink) Flush() error     { return nil }
-func (*yieldSink) Heartbeat() error { return nil }
+func (*yieldSink) Format() Format            { return plainFormat() }
+func (y *yieldSink) Start(s chainread.Start) { y.started(s) }
+func (*yieldSink) Flush() error              { return nil }
+func (*yieldSink) Heartbeat() error          { return nil }
 
-func (y *yieldSink) Row(row *Row) error {
+func (y *yieldSink) Row(row *chainread.Row) error {
 	if y.done = !y.yield(*row, nil); y.done {
 		return errLimit
 	}
@@ -89,13 +89,13 @@ func (y *yieldSink) Row(row *Row) error {
 func (y *yieldSink) Shared(e Encoded) error { return e.eachPlainRow(y.Row) }
 
 // eachPlainRow decodes rows in plainFormat, until f fails.
-func (e Encoded) eachPlainRow(f func(*Row) error) error {
-	var row Row
+func (e Encoded) eachPlainRow(f func(*chainread.Row) error) error {
+	var row chainread.Row
 	for _, r := range e.rows {
 		data := e.page.data[r.start:r.end]
 		txnBytes, n := binary.Uvarint(data)
 		stored := segment.Row{Seq: r.seq, Time: r.time, Txn: data[n:][:txnBytes], Payload: data[n:][txnBytes:]}
-		row = Row{ShardRow: coldload.ShardRow{Stream: r.stream, Epoch: e.page.chain.Epoch, Row: stored}, Term: e.page.term}
+		row = chainread.Row{ShardRow: coldload.ShardRow{Stream: r.stream, Epoch: e.page.chain.Epoch, Row: stored}, Term: e.page.term}
 		if err := f(&row); err != nil {
 			return err
 		}

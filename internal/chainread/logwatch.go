@@ -1,4 +1,4 @@
-package broker
+package chainread
 
 import (
 	"cmp"
@@ -13,14 +13,15 @@ import (
 // watchers has one watcher for each local log that somebody waits on. A commit then wakes only
 // those who wait for its streams, however many others there are.
 type watchers struct {
+	reader *Reader
+
 	mu    sync.Mutex // also guards the mutable fields of each watcher and subscription
 	byLog map[watched]*watcher
-	pace  *followPace
 }
 
 // watched is the rows of a log that a watcher announces.
 type watched struct {
-	log Log
+	logID
 	// visible announces rows when they are absorbed or mirrored, instead of when they are durable.
 	visible bool
 }
@@ -28,6 +29,7 @@ type watched struct {
 // watcher waits for the commits of one log.
 type watcher struct {
 	watched
+	log  Log
 	stop context.CancelFunc
 	done chan struct{} // closed when the log has stopped, or stop was called
 
@@ -51,27 +53,28 @@ func (ws *watchers) subscribe(ctx context.Context, log Log, stream string) (*Sub
 	if err != nil {
 		return nil, 0, err
 	}
-	sub, next := ws.join(ctx, watched{log: log}, next, &Subscription{stream: stream, wake: make(chan struct{}, 1)})
+	sub, next := ws.join(ctx, log, false, next, &Subscription{stream: stream, wake: make(chan struct{}, 1)})
 	return sub, next, nil
 }
 
 // SubscribeVisible calls signal when a stream may have new visible rows, and when the subscription
 // has ended. signal must not block. The caller must close the subscription.
-func (l Log) SubscribeVisible(ctx context.Context, stream string, signal func()) (*Subscription, error) {
-	next, err := l.Topics().AwaitVisible(ctx, l.chain.Shard, 0)
+func (r *Reader) SubscribeVisible(ctx context.Context, l Log, stream string, signal func()) (*Subscription, error) {
+	next, err := l.Disk.Topics().AwaitVisible(ctx, l.Chain.Shard, 0)
 	if err != nil {
 		return nil, err
 	}
-	sub, _ := l.epoch.watchers.join(ctx, watched{l, true}, next, &Subscription{stream: stream, signal: signal})
+	sub, _ := r.watchers.join(ctx, l, true, next, &Subscription{stream: stream, signal: signal})
 	return sub, nil
 }
 
-func (ws *watchers) join(ctx context.Context, rows watched, next segment.Seq, sub *Subscription) (*Subscription, segment.Seq) {
+func (ws *watchers) join(ctx context.Context, log Log, visible bool, next segment.Seq, sub *Subscription) (*Subscription, segment.Seq) {
+	rows := watched{log.id(), visible}
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	w := ws.byLog[rows]
 	if w == nil {
-		w = &watcher{watched: rows, next: max(next, 1), done: make(chan struct{}), subs: map[string]map[*Subscription]struct{}{}}
+		w = &watcher{watched: rows, log: log, next: max(next, 1), done: make(chan struct{}), subs: map[string]map[*Subscription]struct{}{}}
 		ctx, w.stop = context.WithCancel(context.WithoutCancel(ctx))
 		ws.byLog[rows] = w
 		go ws.run(ctx, w, w.next)
@@ -95,7 +98,7 @@ func (ws *watchers) run(ctx context.Context, w *watcher, next segment.Seq) {
 		}
 		woken := ws.announce(w, ends, end)
 		if !w.visible {
-			ws.pace.charge(max(woken, 1)) // a round that wakes nobody takes time too
+			ws.reader.Pace.Charge(max(woken, 1)) // a round that wakes nobody takes time too
 		}
 		next, announced = end, time.Now()
 	}
@@ -103,9 +106,9 @@ func (ws *watchers) run(ctx context.Context, w *watcher, next segment.Seq) {
 
 // await returns the streams that may have rows from a seq on, and the seq after those rows.
 func (ws *watchers) await(ctx context.Context, w *watcher, from segment.Seq, announced time.Time) (ends map[string]segment.Seq, next segment.Seq, err error) {
-	writer, shard := w.log.epoch.writer, w.log.chain.Shard
+	writer, shard := w.log.Disk, w.log.Chain.Shard
 	if w.visible { // uploads and mirror writes already cover many commits each
-		if next, err = w.log.Topics().AwaitVisible(ctx, shard, from); err != nil {
+		if next, err = w.log.Disk.Topics().AwaitVisible(ctx, shard, from); err != nil {
 			return nil, 0, err
 		}
 		ends, _, err = writer.StreamEnds(ctx, shard, from)
@@ -114,7 +117,7 @@ func (ws *watchers) await(ctx context.Context, w *watcher, from segment.Seq, ann
 	if err := writer.Await(ctx, shard, from); err != nil {
 		return nil, 0, err
 	}
-	if err := wakeup.Sleep(ctx, ws.pace.pause(announced)); err != nil {
+	if err := wakeup.Sleep(ctx, ws.reader.Pace.Pause(announced)); err != nil {
 		return nil, 0, err
 	}
 	return writer.StreamEnds(ctx, shard, from)
@@ -160,8 +163,8 @@ func (ws *watchers) forget(w *watcher) {
 // for its goroutine. It reports false if that watcher can no longer be relied on. s may be closed.
 func (s *Subscription) CatchUp(ctx context.Context) bool {
 	w, log := s.watcher, s.watcher.log
-	next, err := log.Topics().AwaitVisible(ctx, log.chain.Shard, 0)
-	if err != nil || s.Ended() || log.epoch.LogOf(log.chain) != log {
+	next, err := log.Disk.Topics().AwaitVisible(ctx, log.Chain.Shard, 0)
+	if err != nil || s.Ended() || s.all.reader.LogOf(log.Chain).Term != log.Term {
 		return false
 	}
 	s.all.mu.Lock()
@@ -170,7 +173,7 @@ func (s *Subscription) CatchUp(ctx context.Context) bool {
 	if next <= from {
 		return true
 	}
-	ends, _, err := log.epoch.writer.StreamEnds(ctx, log.chain.Shard, from)
+	ends, _, err := log.Disk.StreamEnds(ctx, log.Chain.Shard, from)
 	if err == nil {
 		s.all.announce(w, ends, next)
 	}

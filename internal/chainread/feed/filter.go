@@ -1,4 +1,4 @@
-package broker
+package feed
 
 import (
 	"context"
@@ -22,7 +22,7 @@ func (*filteredSink) Format() Format { return plainFormat() }
 
 func (s *filteredSink) Shared(e Encoded) error { return e.eachPlainRow(s.Row) }
 
-func (s *filteredSink) Row(row *Row) error {
+func (s *filteredSink) Row(row *chainread.Row) error {
 	keep, err := s.filter.Keeps(s.ctx, &row.ShardRow, row.Term)
 	switch {
 	case err != nil:

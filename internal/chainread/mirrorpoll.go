@@ -1,19 +1,14 @@
-package broker
+package chainread
 
 import (
 	"context"
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/base/wakeup"
-	"github.com/strandline/strandline/internal/mirror"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
-	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -23,11 +18,7 @@ const MirrorPoll = 100 * time.Millisecond
 // mirrorTails polls the mirror for all followers and waiting pulls that have no owner to read from.
 // It runs only while there is one.
 type mirrorTails struct {
-	source  *mirror.Source
-	catalog catalog.Catalog
-	polls   *atomic.Int64 // shared with tips, whose polls it orders against its own
-	heap    memlimit.Heap
-	delays  func() latency.Delays
+	reader *Reader
 
 	mu      sync.Mutex
 	byChain map[segment.Chain]*polledChain
@@ -59,14 +50,25 @@ func (w *mirrorWatch) notify() {
 	}
 }
 
+// await returns once the watched chain has changed, or a time has passed.
+func (w *mirrorWatch) await(ctx context.Context, limit time.Duration) error {
+	select {
+	case <-w.wake:
+	case <-time.After(limit):
+	case <-ctx.Done():
+	}
+	wakeup.Yield(ctx)
+	return context.Cause(ctx)
+}
+
 // tail returns what is known of a chain, and wakes w for later changes until it is closed. The
 // result is zero before the first poll, and while mirroring is off.
 func (w *mirrorWatch) tail(ctx context.Context, c segment.Chain) mirrorTail {
 	m := w.all
-	table := m.source.Table()
+	table := m.reader.Mirror.Table()
 	enabled := table != nil && table.Known() == mirrortable.Enabled
 	if !enabled || c != w.chain {
-		w.Stop()
+		w.stop()
 	}
 	if !enabled || c.Epoch == 0 {
 		return mirrorTail{}
@@ -85,14 +87,8 @@ func (w *mirrorWatch) tail(ctx context.Context, c segment.Chain) mirrorTail {
 	return m.byChain[c].tail
 }
 
-// Watch implements chainread.MirrorWatch.
-func (w *mirrorWatch) Watch(ctx context.Context, c segment.Chain) <-chan struct{} {
-	w.tail(ctx, c)
-	return w.wake
-}
-
-// Stop ends the interest until the next call of tail.
-func (w *mirrorWatch) Stop() {
+// stop ends the interest until the next call of tail.
+func (w *mirrorWatch) stop() {
 	if w.chain.Epoch == 0 {
 		return
 	}
@@ -126,11 +122,11 @@ func (m *mirrorTails) poll(ctx context.Context, table mirrortable.Store) (more b
 	if len(chains) == 0 {
 		return false
 	}
-	call, cancel := context.WithTimeout(ctx, m.delays().ForCatalog(tipTime))
+	call, cancel := context.WithTimeout(ctx, m.reader.Delays().ForCatalog(tipTime))
 	defer cancel()
 	began := time.Now()
 	page, err := table.Read(call, q)
-	got := tailUpdate{began: began, poll: m.polls.Add(1), maxBytes: m.heap.MirrorTail(len(chains))}
+	got := tailUpdate{began: began, poll: m.reader.tips.polls.Add(1), maxBytes: m.reader.heap.MirrorTail(len(chains))}
 	pieces := page.Pieces
 	for _, c := range chains {
 		tail := c.tail // only this goroutine changes it

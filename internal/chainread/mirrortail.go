@@ -1,4 +1,4 @@
-package broker
+package chainread
 
 import (
 	"context"
@@ -98,7 +98,7 @@ func (m *mirrorTails) advance(ctx context.Context, t *mirrorTail, u *tailUpdate)
 	case len(u.pieces) > 0:
 		t.term, t.confirmed, t.rowsPoll = u.pieces[0].Term, u.began, u.poll
 	case t.term != 0 && mustConfirm:
-		row, err := m.catalog.Chain(ctx, t.chain)
+		row, err := m.reader.Catalog.Chain(ctx, t.chain)
 		if t.confirmed = u.began; err != nil || row.LastTerm != t.term {
 			return false
 		}
@@ -121,7 +121,7 @@ func (m *mirrorTails) add(ctx context.Context, t *mirrorTail, p *mirrortable.Pie
 	if p.First > t.next {
 		t.dropBefore(p.First)
 	}
-	for b, err := range m.source.Decode(ctx, p, "") {
+	for b, err := range m.reader.Mirror.Decode(ctx, p, "") {
 		switch {
 		case err != nil:
 			t.dropBefore(p.Next)
@@ -155,4 +155,8 @@ func (t *mirrorTail) dropBefore(seq segment.Seq) {
 	t.batches, t.first, t.next = slices.Clone(kept), seq, max(t.next, seq)
 }
 
-func batchBytes(b *segment.Batch) int { return segment.BatchBytes(b) + (len(b.Rows)+1)*pageRowOverhead }
+// batchBytes approximates the memory of a decoded batch.
+func batchBytes(b *segment.Batch) int {
+	const rowOverhead = 48
+	return segment.BatchBytes(b) + (len(b.Rows)+1)*rowOverhead
+}
