@@ -22,7 +22,7 @@ type Follow struct {
 	Owners func() Owners
 	// Admit precedes each read of the bucket. newRows means that the read has kept up so far.
 	Admit func(ctx context.Context, newRows bool) (release func(), _ error)
-	// Passed is called after the rows of each source, and before each wait.
+	// Passed is called before each wait for new rows, and may be called at other times.
 	Passed func(Progress)
 }
 

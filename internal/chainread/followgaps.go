@@ -162,6 +162,17 @@ func (f *following) observeTip(ctx context.Context, t tip) error {
 	return nil
 }
 
+func (f *following) observeNewTip(ctx context.Context) error {
+	if f.q.Stream == "" {
+		return nil
+	}
+	t, err := f.view.tipOf(ctx, f.of)
+	if err != nil {
+		return err
+	}
+	return f.observeTip(ctx, t)
+}
+
 // checkSameStream keeps the mirrored rows of a new stream from following those of a deleted one. A delete
 // first publishes the stream's rows, so there was no delete if the last delivered row is still unpublished.
 func (f *following) checkSameStream(ctx context.Context, tail *mirrorTail) error {

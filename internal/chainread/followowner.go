@@ -117,12 +117,12 @@ func (f *following) readBeforeOwner(ctx context.Context) error {
 	if !published && f.last.Epoch != f.chain.Epoch {
 		return errNotYet
 	}
+	if !published {
+		return f.observeNewTip(ctx)
+	}
 	t, err := f.view.tipOf(ctx, f.of)
 	if err != nil {
 		return err
-	}
-	if !published {
-		return f.observeTip(ctx, t)
 	}
 	return f.readToTip(ctx, t)
 }
@@ -169,6 +169,9 @@ func (f *following) readOwner(ctx context.Context, at Origin) error {
 		return errNotYet
 	}
 	if err := f.enterTerm(ctx, start.Term); err != nil {
+		return err
+	}
+	if err := f.observeNewTip(ctx); err != nil { // the owner reports only the deletes since its response began
 		return err
 	}
 	return f.relay(ctx, up)

@@ -103,7 +103,6 @@ func (f *following) readToTipOnce(ctx context.Context, t tip) error {
 			return err
 		}
 		f.reach(0, t.next)
-		f.report(Reading)
 	}
 	if t.closed {
 		return ErrChainEnded
