@@ -47,8 +47,8 @@ type Query struct {
 	// NoMirror, with Published, also omits the rows that are only mirrored.
 	NoMirror bool
 	// SkipDeleted continues after rows that were trimmed, deleted or expired before the read reached them, and
-	// accepts a stream without rows. SkipLost continues after rows that an operator accepted as lost. Without a
-	// Cursor, they do not apply to the rows of another process.
+	// accepts a stream without rows. SkipLost continues after rows that an operator accepted as lost. An owner
+	// that refuses such rows still fails a read that has no Cursor.
 	SkipDeleted, SkipLost bool
 	// Raw includes the rows of open and aborted transactions, and ignores losses that have no mark.
 	Raw bool
@@ -79,7 +79,7 @@ type OpenTransaction struct {
 // streams, which Has must exclude once OnOpen has named them.
 type Prefix struct {
 	Name string // for other writers
-	// Has may be nil in a Raw read with NoMirror, for which Scan is enough.
+	// Has may be nil in a read with Published, NoMirror, Raw and Scan.
 	Has func(stream string) bool
 
 	// The other fields are optional, and are for a caller that reads many chains.

@@ -192,7 +192,7 @@ func asClientError(err error) error {
 	return err
 }
 
-// copyThrough is readFrom with this process as the server. It is for follows, which the client resumes after a failure.
+// copyThrough is readFrom with this process as the server. It is for reads that need the client or the routes, such as a follow.
 func (a *rowCommands) copyThrough(ctx context.Context, via *route, r *readFlags, rows rowSource) error {
 	return via.Read(ctx, func(c *client.Client) error { return a.copyRows(c, r, rows) })
 }

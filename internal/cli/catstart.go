@@ -77,7 +77,7 @@ func tokenOf(row *coldload.Row) string {
 }
 
 // checkStartAtOwner refuses a start that would skip rows because the shard has not reached it. While there
-// may be local rows, only their owner can tell, and the broker requests them by position alone.
+// may be local rows, only their owner knows the end, and the broker requests them by position alone.
 func (r *readFlags) checkStartAtOwner(ctx context.Context, via *route, want *broker.Range, rows rowSource) error {
 	mayBeOfEarlierEpoch := want.BareFrom.Epoch > 1
 	if !want.Resumed && !mayBeOfEarlierEpoch || r.omitsLocalRows() {
@@ -85,7 +85,9 @@ func (r *readFlags) checkStartAtOwner(ctx context.Context, via *route, want *bro
 	}
 	return via.Read(ctx, func(c *client.Client) error {
 		for _, err := range rows(c, client.ReadOptions{From: r.start(), After: r.after, Limit: 1}) {
-			if errors.Is(err, client.ErrInvalid) { // the read reports other failures itself
+			// A read could reach the owner although this check has not, and then succeed. A follow repeats the check.
+			unchecked := errors.Is(err, client.ErrIncomplete) && !r.follow
+			if unchecked || errors.Is(err, client.ErrInvalid) { // the read reports other failures itself
 				return err
 			}
 		}

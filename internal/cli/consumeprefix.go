@@ -75,7 +75,7 @@ func (a *rowCommands) resetPrefixCursor(ctx context.Context, tg target, id prefi
 	if to != "start" && to != "end" && to != client.FromNow {
 		return usage("--to %q: a prefix cursor has a position in each shard, so use start or end", to)
 	}
-	return a.withReader(ctx, tg, node.ModeWrite, func(c *client.Client) error {
+	return a.withWriter(ctx, tg, node.ModeWrite, "", func(c *client.Client) error {
 		if err := c.ResetPrefixCursor(ctx, id.Prefix, id.Name, to); err != nil {
 			return err
 		}

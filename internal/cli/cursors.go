@@ -116,7 +116,7 @@ func (a *rowCommands) cursorsLs() *cobra.Command {
 		if len(args) > 0 {
 			stream = args[0]
 		}
-		return a.withWriter(cmd.Context(), tg, stream, func(c *client.Client) error {
+		return a.withWriter(cmd.Context(), tg, node.ModeRead, stream, func(c *client.Client) error {
 			cursors, err := c.Cursors(cmd.Context(), stream)
 			if err != nil {
 				return err

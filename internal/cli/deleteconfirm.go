@@ -60,7 +60,7 @@ func (a *kafkaCommands) confirmTopicDelete(ctx context.Context, tg target, name 
 		return nil
 	}
 	var contents string
-	err := a.withWriter(ctx, tg, "", func(c *client.Client) (err error) {
+	err := a.withWriter(ctx, tg, node.ModeRead, "", func(c *client.Client) (err error) {
 		contents, err = topicContents(ctx, c, name)
 		return err
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/kafka/groups"
 	"github.com/strandline/strandline/internal/kafka/topics"
+	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/streams/streamops"
 )
 
@@ -64,7 +65,7 @@ func (g *shownGroup) lagText() (records, age string) {
 func (a *kafkaCommands) groupsList(cmd *cobra.Command) *cobra.Command {
 	tg := newTarget(cmd.Flags())
 	cmd.Args, cmd.RunE = cobra.NoArgs, func(cmd *cobra.Command, _ []string) error {
-		return a.withWriter(cmd.Context(), tg, "", func(c *client.Client) error {
+		return a.withWriter(cmd.Context(), tg, node.ModeRead, "", func(c *client.Client) error {
 			all, err := c.ListGroups(cmd.Context())
 			if err != nil {
 				return explainGroup(err, "")
@@ -97,7 +98,7 @@ func (a *kafkaCommands) groupsDescribe() *cobra.Command {
 	}
 	tg := newTarget(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.withWriter(cmd.Context(), tg, "", func(c *client.Client) error {
+		return a.withWriter(cmd.Context(), tg, node.ModeRead, "", func(c *client.Client) error {
 			g, err := c.DescribeGroup(cmd.Context(), args[0])
 			if err != nil {
 				return explainGroup(err, "")

@@ -163,13 +163,14 @@ func TestDirectCommandsDoNotNarrowToALimitedTokenSilently(t *testing.T) {
 		as("root", args).wantNot(t, "warning")
 	}
 	for _, token := range []string{"team", "janitor"} {
-		for _, args := range []string{"rm --prefix org/ --yes", "rm org/other", "trim org/other 2", "cursors reset org/other c --to end"} {
+		for _, args := range []string{"rm --prefix org/ --yes", "rm org/other", "trim org/other 2", "cursors reset org/other c --to end", "cursors reset --prefix org/ c --to end"} {
 			r := as(token, args)
 			if r.want(t, exitFailed, "forbidden"); strings.Contains(r.err, "unpublished") {
 				t.Errorf("%s blames unpublished rows: %s", args, r.err)
 			}
 		}
 	}
+	as("team", "cursors ls org/other").want(t, exitFailed, "forbidden")
 	as("root", "rm --prefix org/ --dry-run").want(t, exitOK, "2 streams")
 	as("team", "rm --prefix org/team/ --yes").want(t, exitOK, "1 stream")
 	as("root", "rm --prefix org/ --yes").want(t, exitOK, "1 stream")

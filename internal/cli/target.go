@@ -51,7 +51,7 @@ func (b *backendFlags) ownerUse(preferOwner bool) ownerUse {
 	return askIfNeeded
 }
 
-// commandHold is how long a command's read waits for a shard that is moving. Somebody waits at a terminal.
+// commandHold is how long a command's read waits for a shard that is moving. It is short, because a person may be waiting.
 const commandHold = 3 * time.Second
 
 func newTarget(f *pflag.FlagSet) target {
@@ -107,7 +107,7 @@ func (a *app) newRouter(t *tier, caller *callerFlags) *direct.Router {
 		Caller:   sync.OnceValues(func() (client.Config, error) { return a.clientConfig(caller) }),
 		Warnings: a.clientWarnings(), Explain: asked, TokenHint: "set --token-from or " + tokenVariable, Patience: patience, FixedSnapshot: t.index != nil,
 		WarnLimited: sync.OnceFunc(func() {
-			fmt.Fprintln(a.err, "strandline: warning: the token is limited, so the running writer omits other streams and cursors; to see all, use a token without limits")
+			fmt.Fprintln(a.err, "strandline: warning: the token is limited, so the running writer omits the unpublished rows of other streams, and their cursors; to see all, use a token without limits")
 		}),
 	}
 }
@@ -150,12 +150,12 @@ func (a *app) withReader(ctx context.Context, tg target, mode node.Mode, f reque
 	return a.withRoute(ctx, tg, mode, f, func(via *route) error { return via.Read(ctx, f) })
 }
 
-// withWriter is withTarget for a description that only a running writer can complete. That is the owner
+// withWriter is withTarget for a request that a running writer must complete or authorise. That is the owner
 // of the stream, or of any shard if it is empty. f may run twice, so it must print nothing before its last request.
-func (a *app) withWriter(ctx context.Context, tg target, stream string, f request) error {
-	return a.withRoute(ctx, tg, node.ModeRead, f, func(via *route) error {
+func (a *app) withWriter(ctx context.Context, tg target, mode node.Mode, stream string, f request) error {
+	return a.withRoute(ctx, tg, mode, f, func(via *route) error {
 		via.PreferOwner = tg.backend.ownerUse(false) == askAlways
-		return via.Describe(ctx, stream, f)
+		return via.AtWriter(ctx, stream, f)
 	})
 }
 

@@ -201,7 +201,7 @@ func (a *kafkaCommands) topicsDescribe() *cobra.Command {
 	}
 	tg := newTarget(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return a.withWriter(cmd.Context(), tg, "", func(c *client.Client) error {
+		return a.withWriter(cmd.Context(), tg, node.ModeRead, "", func(c *client.Client) error {
 			t, err := c.DescribeTopic(cmd.Context(), args[0])
 			if err != nil {
 				return err

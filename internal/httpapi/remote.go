@@ -58,7 +58,7 @@ var forwardedHeaders = []string{
 
 // Remote is the broker's transport between writers.
 type Remote struct {
-	// Transport must add no authority of its own.
+	// Transport must add no authority of its own, unless the process has only one caller.
 	Transport http.RoundTripper
 	// Own is used for callers with broker.ForwardAsWriter.
 	Own Identity
@@ -165,7 +165,7 @@ func (p *Remote) headHealth(ctx context.Context, address string, header http.Hea
 	return resp.StatusCode, resp.Header, nil
 }
 
-// Responds implements broker.Remote. Any status counts.
+// Responds implements broker.Remote. Any response that Transport returns counts.
 func (p *Remote) Responds(ctx context.Context, owner string) bool {
 	_, _, err := p.headHealth(ctx, owner, nil)
 	if errors.Is(err, errBadAddress) {

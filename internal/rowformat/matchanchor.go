@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// anchorBytes are usual in addresses and IDs, and the rarest in rows comes first. Each is the canonical
-// spelling of no other character.
+// anchorBytes are usual in addresses and IDs, and the rarest in rows comes first. No other character
+// is normalised to one of them.
 const anchorBytes = "@_-"
 
 // textAnchor rules out most data for texts that all have one byte, as addresses have @. It finds that

@@ -39,7 +39,7 @@ func (r *paddedRow) digitsEnd(at int) int {
 	}
 }
 
-// textHead is the first headBytes of a text without zeros.
+// textHead is the first headBytes of a text, which must have no zero byte.
 type textHead struct{ words, masks [headBytes / wordBytes]uint64 }
 
 func newTextHead(text []byte) (h textHead) {

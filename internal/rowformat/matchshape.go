@@ -118,7 +118,7 @@ func (r *paddedRow) skipUsual(part *shapePart, at int) (*shapePart, int) {
 	return part, at
 }
 
-// scalarEnd is valueEnd for a number, a literal, or a string that has escapes but cannot hold JSON.
+// scalarEnd is valueEnd for a number, a literal, or a string that cannot hold JSON.
 func scalarEnd(text []byte, start int) int {
 	if c := byteAt(text, start); c == '{' || c == '[' || c == '"' && mayHoldJSON(text[start:]) {
 		return invalid

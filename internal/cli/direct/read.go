@@ -89,9 +89,9 @@ func (r *Router) Writer(ctx context.Context, stream string) (address string, lim
 	return "", false, nil
 }
 
-// Describe runs f at Writer, and otherwise in this process. It is for lags, offsets and the members
+// AtWriter runs f at Writer, and otherwise in this process. It is for lags, offsets and the members
 // of groups, which a broker does not request from other writers. f may run twice.
-func (r *Router) Describe(ctx context.Context, stream string, f func(*client.Client) error) error {
+func (r *Router) AtWriter(ctx context.Context, stream string, f func(*client.Client) error) error {
 	address, _, err := r.Writer(ctx, stream)
 	if err != nil {
 		return err
@@ -100,7 +100,7 @@ func (r *Router) Describe(ctx context.Context, stream string, f func(*client.Cli
 		return r.Read(ctx, f)
 	}
 	const askOnce = -1
-	c, err := r.newClient(address, toWriters{r}, askOnce)
+	c, err := r.newClient(address, toWriters{router: r, passesDenials: true}, askOnce)
 	if err != nil {
 		return err
 	}

@@ -37,8 +37,8 @@ type Router struct {
 	FixedSnapshot bool
 	// PreferOwner means that a running owner is asked even if it has no local rows.
 	PreferOwner bool
-	// WarnLimited reports that a writer has omitted what the token does not cover. RefuseLimited does not
-	// ask such a writer instead.
+	// WarnLimited reports that a writer has omitted what the token does not cover. RefuseLimited treats
+	// such a writer as unreachable.
 	WarnLimited   func()
 	RefuseLimited bool
 

@@ -23,12 +23,16 @@ const probeReuse = time.Second
 
 // Remote returns the broker.Options.Remote of a command that reads.
 func (r *Router) Remote(deployment segment.UUID) *httpapi.Remote {
-	return &httpapi.Remote{Transport: toWriters{r}, Deployment: deployment}
+	return &httpapi.Remote{Transport: toWriters{router: r}, Deployment: deployment}
 }
 
 // toWriters sends a command's reads to writers, with its credentials. A writer that refuses those, or
 // cannot serve, counts as unreachable, because the bucket may have all rows.
-type toWriters struct{ router *Router }
+type toWriters struct {
+	router *Router
+	// passesDenials returns a 401 or 403 like any other response, for a request that only the writer can serve.
+	passesDenials bool
+}
 
 func (t toWriters) RoundTrip(req *http.Request) (*http.Response, error) {
 	address := addressOf(req.URL)
@@ -42,7 +46,7 @@ func (t toWriters) RoundTrip(req *http.Request) (*http.Response, error) {
 	if errors.Is(err, localtier.ErrNotOwner) {
 		return nil, err
 	}
-	return nil, errors.New(err.Error()) // a client would give up at a TLS error
+	return nil, errors.New(err.Error()) // a client would not retry after a TLS error
 }
 
 // addressOf returns the address of the writer that a request is for, which can have a path.
@@ -72,7 +76,7 @@ func (t toWriters) send(req *http.Request, address string) (*http.Response, erro
 	if err != nil {
 		return nil, r.explainUnanswered(err)
 	}
-	if err := r.refusal(resp); err != nil {
+	if err := t.refusal(resp); err != nil {
 		return nil, errors.Join(err, resp.Body.Close())
 	}
 	if limited && selectsManyStreams(req.URL) {
@@ -81,13 +85,14 @@ func (t toWriters) send(req *http.Request, address string) (*http.Response, erro
 	return resp, nil
 }
 
-// refusal returns an error for a response that says nothing about the rows.
-func (r *Router) refusal(resp *http.Response) error {
+// refusal returns an error for a response that is no result of the request.
+func (t toWriters) refusal(resp *http.Response) error {
+	isDenial := resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden
 	switch status := resp.StatusCode; {
 	case status == http.StatusMisdirectedRequest:
 		return localtier.ErrNotOwner
-	case status == http.StatusUnauthorized, status == http.StatusForbidden:
-		return fmt.Errorf("%w that allows this request; %s", ErrNeedsToken, r.TokenHint)
+	case isDenial && !t.passesDenials:
+		return fmt.Errorf("%w that allows this request; %s", ErrNeedsToken, t.router.TokenHint)
 	case status >= http.StatusBadGateway:
 		return fmt.Errorf("it responded with %s; see strandline status", resp.Status)
 	}
@@ -119,7 +124,11 @@ func (r *Router) probeForRead(ctx context.Context, address string) (limited bool
 	last.mu.Lock()
 	defer last.mu.Unlock()
 	if time.Since(last.at) >= probeReuse {
-		last.limited, last.err = r.probe(ctx, cfg, address, access.Read)
+		// The probe must not have the request's trace, which records whether that request was sent.
+		probing, cancel := context.WithCancel(context.Background())
+		defer cancel()
+		defer context.AfterFunc(ctx, cancel)()
+		last.limited, last.err = r.probe(probing, cfg, address, access.Read)
 		if ctx.Err() == nil {
 			last.at = time.Now()
 		}

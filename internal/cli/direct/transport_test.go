@@ -29,7 +29,7 @@ func TestReadLeavesAFrozenWriter(t *testing.T) {
 		}
 		began := time.Now()
 		for range 2 { // the second request reuses the probe
-			resp, err := toWriters{router}.RoundTrip(httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://a/behind/v1/rows", http.NoBody))
+			resp, err := toWriters{router: router}.RoundTrip(httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://a/behind/v1/rows", http.NoBody))
 			if err == nil {
 				t.Fatal("it responded", resp.Body.Close())
 			}
