@@ -58,7 +58,7 @@ func (a *rowCommands) catPrefix(cmd *cobra.Command, prefix string, r *readFlags)
 	}
 	defer a.limitMemory(bulkHeap)() // after the broker has sized its buffers
 
-	if r.follow || r.fromEnd {
+	if r.follow || r.fromEnd || !r.published && via.LimitingWriter(ctx) != "" {
 		return a.copyThrough(ctx, via, r, rows)
 	}
 	q := broker.PrefixRead{Prefix: prefix, Since: r.since, Until: r.until, Limit: r.limit, Filter: r.brokerFilter(), Published: r.published}

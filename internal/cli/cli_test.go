@@ -401,8 +401,9 @@ func TestFullDiskPasses(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	problem, _ := io.ReadAll(resp.Body) // it only explains a failure
 	if _ = resp.Body.Close(); resp.StatusCode != http.StatusOK {
-		t.Errorf("publishing on a full disk: %s", resp.Status)
+		t.Errorf("publishing on a full disk: %s: %s\n%s", resp.Status, problem, up.errs)
 	}
 	if err := resizeMount(dir, "400m"); err != nil {
 		t.Fatal(err)

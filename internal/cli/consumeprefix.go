@@ -53,14 +53,9 @@ func (a *rowCommands) consumePrefix(ctx context.Context, tg target, prefix strin
 func (a *rowCommands) withWholePrefix(ctx context.Context, tg target, preferOwner bool, f request) error {
 	tg.owners = tg.backend.ownerUse(preferOwner)
 	return a.withRoute(ctx, tg, node.ModeWrite, f, func(via *route) error {
-		writer, limited, err := via.Writer(ctx, "")
-		if err != nil {
-			return err
-		}
-		if limited {
+		if writer := via.LimitingWriter(ctx); writer != "" {
 			return asked(f.on(a.newClientWith(writer, &tg.at.caller, cmp.Or(tg.patience, commandPatience))))
 		}
-		via.RefuseLimited = true // a writer may start later
 		return via.Read(ctx, f)
 	})
 }

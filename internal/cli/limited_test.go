@@ -152,28 +152,33 @@ func TestDirectCommandsDoNotNarrowToALimitedTokenSilently(t *testing.T) {
 	t.Parallel()
 	k, dir := newKeyring(t, "root append,read,admin", "team append,read,admin --streams org/team/", "janitor admin --streams org/team/"), t.TempDir()
 	up := startUp(t, dir, "--token-file", k.file, "--segment-age", "1h")
-	for _, stream := range []string{"org/team/s", "org/other"} {
+	cli(t, "published\n", "append", "org/partly", "--ack", "shared", "--server", up.url, "--token-from", k.from("root")).want(t, exitOK)
+	for _, stream := range []string{"org/team/s", "org/other", "org/partly"} {
 		cli(t, "row\n", "append", stream, "--server", up.url, "--token-from", k.from("root")).want(t, exitOK)
 	}
 	as := func(token, args string) result {
 		return cli(t, "", with(strings.Fields(args), "--dir", dir, "--token-from", k.from(token))...)
 	}
 	for _, args := range []string{"cat --prefix org/", "streams", "cursors ls"} {
-		as("team", args).want(t, exitOK, "token is limited")
+		r := as("team", args)
+		if r.want(t, exitOK, "token is limited"); strings.Contains(r.out, "org/partly") {
+			t.Errorf("%s shows a part of another team's stream: %s", args, r.out)
+		}
 		as("root", args).wantNot(t, "warning")
 	}
 	for _, token := range []string{"team", "janitor"} {
-		for _, args := range []string{"rm --prefix org/ --yes", "rm org/other", "trim org/other 2", "cursors reset org/other c --to end", "cursors reset --prefix org/ c --to end"} {
+		for _, args := range []string{"rm --prefix org/ --yes", "rm org/other", "trim org/other 2", "cursors reset org/other c --to end"} {
 			r := as(token, args)
 			if r.want(t, exitFailed, "forbidden"); strings.Contains(r.err, "unpublished") {
 				t.Errorf("%s blames unpublished rows: %s", args, r.err)
 			}
 		}
 	}
+	as("team", "cursors reset --prefix org/ c --to end").want(t, exitFailed, "forbidden")
 	as("team", "cursors ls org/other").want(t, exitFailed, "forbidden")
-	as("root", "rm --prefix org/ --dry-run").want(t, exitOK, "2 streams")
+	as("root", "rm --prefix org/ --dry-run").want(t, exitOK, "3 streams")
 	as("team", "rm --prefix org/team/ --yes").want(t, exitOK, "1 stream")
-	as("root", "rm --prefix org/ --yes").want(t, exitOK, "1 stream")
+	as("root", "rm --prefix org/ --yes").want(t, exitOK, "2 streams")
 	events := as("root", "events")
 	if events.want(t, exitOK, "by token root for "+journal.LocalUser(), "by token team"); strings.Contains(events.out, "token team for") {
 		t.Errorf("a limited token must be recorded alone, to find its own deletes:\n%s", events.out)

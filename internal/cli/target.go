@@ -107,7 +107,7 @@ func (a *app) newRouter(t *tier, caller *callerFlags) *direct.Router {
 		Caller:   sync.OnceValues(func() (client.Config, error) { return a.clientConfig(caller) }),
 		Warnings: a.clientWarnings(), Explain: asked, TokenHint: "set --token-from or " + tokenVariable, Patience: patience, FixedSnapshot: t.index != nil,
 		WarnLimited: sync.OnceFunc(func() {
-			fmt.Fprintln(a.err, "strandline: warning: the token is limited, so the running writer omits the unpublished rows of other streams, and their cursors; to see all, use a token without limits")
+			fmt.Fprintln(a.err, "strandline: warning: the token is limited, so the running writer omits other streams and cursors; to see all, use a token without limits")
 		}),
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/url"
 	"strings"
 	"sync"
 	"time"
@@ -27,7 +28,7 @@ func (r *Router) Read(ctx context.Context, f func(*client.Client) error) error {
 			return err
 		}
 		routes := httpapi.Handler(httpapi.Deps{Broker: r.Session.Broker, Remote: remote})
-		transport = forwarding{here: httpapi.InProcess{Handler: routes}, writers: remote.Transport}
+		transport = forwarding{here: httpapi.InProcess{Handler: routes}, router: r}
 		defer r.watchEpoch(ctx)()
 	}
 	c, err := r.newClient(localURL, transport, r.Patience)
@@ -39,15 +40,43 @@ func (r *Router) Read(ctx context.Context, f func(*client.Client) error) error {
 
 // forwarding lets this process forward requests, which a client declines by default. The client
 // goes to a writer itself only if it is referred there, as for a Kafka offset that is not uploaded.
-type forwarding struct{ here, writers http.RoundTripper }
+type forwarding struct {
+	here   http.RoundTripper
+	router *Router
+}
 
 func (t forwarding) RoundTrip(req *http.Request) (*http.Response, error) {
 	if addressOf(req.URL) != localURL {
-		return t.writers.RoundTrip(req)
+		return toWriters{router: t.router}.RoundTrip(req)
 	}
 	req = req.Clone(req.Context())
 	req.Header.Del("Strandline-Forward")
-	return t.here.RoundTrip(req)
+	if !selectsManyStreams(req.URL) || req.URL.Query().Get("published") == "true" {
+		return t.here.RoundTrip(req)
+	}
+	writer := t.router.LimitingWriter(req.Context())
+	if writer == "" {
+		return t.here.RoundTrip(req)
+	}
+	var err error
+	if req.URL, err = url.Parse(writer + req.URL.RequestURI()); err != nil {
+		return nil, err
+	}
+	req.Host = ""
+	return toWriters{router: t.router, servesAll: true}.RoundTrip(req)
+}
+
+// LimitingWriter returns Writer if that limits the token to some streams, and otherwise "". It must serve the whole of
+// a request for many streams: this process would add the published rows of other streams, without their newer ones.
+func (r *Router) LimitingWriter(ctx context.Context) string {
+	if cfg, err := r.Caller(); err != nil || cfg.Token == nil {
+		return ""
+	}
+	address, limited, err := r.Writer(ctx, "")
+	if err != nil || !limited { // the request meets the failure itself
+		return ""
+	}
+	return address
 }
 
 // watchEpoch keeps the broker in the newest epoch.
@@ -100,7 +129,7 @@ func (r *Router) AtWriter(ctx context.Context, stream string, f func(*client.Cli
 		return r.Read(ctx, f)
 	}
 	const askOnce = -1
-	c, err := r.newClient(address, toWriters{router: r, passesDenials: true}, askOnce)
+	c, err := r.newClient(address, toWriters{router: r, servesAll: true}, askOnce)
 	if err != nil {
 		return err
 	}

@@ -37,10 +37,8 @@ type Router struct {
 	FixedSnapshot bool
 	// PreferOwner means that a running owner is asked even if it has no local rows.
 	PreferOwner bool
-	// WarnLimited reports that a writer has omitted what the token does not cover. RefuseLimited treats
-	// such a writer as unreachable.
-	WarnLimited   func()
-	RefuseLimited bool
+	// WarnLimited reports that a writer has omitted what the token does not cover.
+	WarnLimited func()
 
 	probes  sync.Map                // of *probeResult, by address
 	unasked atomic.Pointer[failure] // see ExplainIncomplete

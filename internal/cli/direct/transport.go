@@ -30,8 +30,8 @@ func (r *Router) Remote(deployment segment.UUID) *httpapi.Remote {
 // cannot serve, counts as unreachable, because the bucket may have all rows.
 type toWriters struct {
 	router *Router
-	// passesDenials returns a 401 or 403 like any other response, for a request that only the writer can serve.
-	passesDenials bool
+	// servesAll means that the writer's response is the command's result, even if it is a 401 or 403.
+	servesAll bool
 }
 
 func (t toWriters) RoundTrip(req *http.Request) (*http.Response, error) {
@@ -61,7 +61,8 @@ func (t toWriters) send(req *http.Request, address string) (*http.Response, erro
 	if err != nil {
 		return nil, err
 	}
-	if limited && r.RefuseLimited {
+	omitsStreams := limited && selectsManyStreams(req.URL)
+	if omitsStreams && !t.servesAll {
 		return nil, fmt.Errorf("%w without limits; %s", ErrNeedsToken, r.TokenHint)
 	}
 	cfg, err := r.Caller()
@@ -79,7 +80,7 @@ func (t toWriters) send(req *http.Request, address string) (*http.Response, erro
 	if err := t.refusal(resp); err != nil {
 		return nil, errors.Join(err, resp.Body.Close())
 	}
-	if limited && selectsManyStreams(req.URL) {
+	if omitsStreams {
 		r.WarnLimited()
 	}
 	return resp, nil
@@ -91,7 +92,7 @@ func (t toWriters) refusal(resp *http.Response) error {
 	switch status := resp.StatusCode; {
 	case status == http.StatusMisdirectedRequest:
 		return localtier.ErrNotOwner
-	case isDenial && !t.passesDenials:
+	case isDenial && !t.servesAll:
 		return fmt.Errorf("%w that allows this request; %s", ErrNeedsToken, t.router.TokenHint)
 	case status >= http.StatusBadGateway:
 		return fmt.Errorf("it responded with %s; see strandline status", resp.Status)
