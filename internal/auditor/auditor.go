@@ -133,7 +133,7 @@ func New(d Deps, cfg Config) (*Auditor, error) {
 	a := &Auditor{
 		Deps: d, cfg: cfg, ledger: guard.ledger, del: del,
 		guard: guard, monitor: witness.MonitorOf(d.Catalog, d.Classes),
-		absorber: absorb.Checker{Catalog: d.Catalog, Classes: d.Classes, Concurrency: cfg.Concurrency},
+		absorber: absorb.Checker{Catalog: checkingHeads{d.Catalog, d.Classes}, Classes: d.Classes, Concurrency: cfg.Concurrency},
 		trimmer:  reap.NewTrimmer(trims, d.Classes, del, cfg.ConsumerHoldMax),
 		reaper:   reap.New(d.Catalog, d.Classes, del, cfg.GCLeast),
 		sweeper:  orphan.NewSweeper(d.Catalog, d.Classes, cfg.Sweep),
