@@ -100,18 +100,15 @@ func (f *filler) add(ctx context.Context, row *chainread.Row) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	published := row.Term == 0
-	if p := f.filling; len(p.rows) > 0 {
-		if fits := len(p.data) < PageBytes && p.chain == f.chain && p.term == term && p.published == published; !fits {
-			f.progress.State, f.progress.Outage = chainread.Reading, nil
-			f.publish()
-		}
-	}
-	if len(f.filling.rows) == 0 {
+	p := f.filling
+	isFull := len(p.data) >= PageBytes
+	if len(p.rows) == 0 || isFull || p.chain != f.chain || p.term != term || p.published != published {
 		if err := f.beginPage(ctx, term, published); err != nil {
 			return err
 		}
 	}
-	p, start := f.filling, len(f.filling.data)
+	p = f.filling
+	start := len(p.data)
 	f.row = chainread.Row{ShardRow: row.ShardRow, Term: term}
 	p.data = f.load.feed.format.Append(p.data, &f.row)
 	p.rows = append(p.rows, pageRow{stream: row.Stream, seq: row.Seq, time: row.Time, start: start, end: len(p.data)})
@@ -134,8 +131,13 @@ func (f *filler) termOf(ctx context.Context, row *chainread.Row) (_ segment.Term
 	return cmp.Or(row.Term, f.absorbedTerm), err
 }
 
-// beginPage releases mu while it waits. No timer is running, because the page is empty.
+// beginPage publishes the rows so far. It releases mu while it waits, when no timer is running.
 func (f *filler) beginPage(ctx context.Context, term segment.Term, published bool) error {
+	last := f.filling
+	if len(last.rows) > 0 {
+		f.progress.State, f.progress.Outage = chainread.Reading, nil
+		f.publish()
+	}
 	p := f.filling
 	p.chain, p.term, p.published, p.liveAt = f.chain, term, published, f.read.LiveAt()
 	f.mu.Unlock()
@@ -143,8 +145,9 @@ func (f *filler) beginPage(ctx context.Context, term segment.Term, published boo
 	if !f.awaitDemand(ctx, p) {
 		return errLoadStopped
 	}
-	if f.lane != nil && p.offset >= PageBytes && f.progress.State == chainread.Reading { // a long read fills its pages
-		p.data = make([]byte, 0, PageBytes+PageBytes/4)
+	if len(last.data) >= PageBytes { // a long read fills its pages
+		const spare = 16
+		p.data, p.rows = make([]byte, 0, PageBytes+PageBytes/4), make([]pageRow, 0, len(last.rows)+len(last.rows)/spare)
 	}
 	return nil
 }
