@@ -86,8 +86,8 @@ func CheckOwner(verb string, row *ChainRow, c Claim) error {
 
 // Absorbing is what an absorb is held against, beside the chain row.
 type Absorbing struct {
-	Slot *SlotRow // at the slot's position; nil: none
-	Term *TermRow // of the slot's term in the term table; nil: none
+	Stood *SlotRow // at the slot's position; nil: none
+	Term  *TermRow // of the slot's term in the term table; nil: none
 }
 
 // CheckAbsorb holds a slot against the chain row (03 §2 step 3). already means that this
@@ -144,7 +144,7 @@ func checkVoid(row *ChainRow, a *Absorb, now time.Time) error {
 // present term (K1). Anyone else acknowledges nothing and only needs the slot row.
 func checkAbsorbed(row *ChainRow, a *Absorb, look Absorbing) error {
 	const verb = "AbsorbSlot"
-	s, stood, term := &a.Slot, look.Slot, look.Term
+	s, stood, term := &a.Slot, look.Stood, look.Term
 	owner := a.CallerTerm != 0 || a.CallerOwner != segment.UUID{}
 	if owner && (a.CallerTerm != row.Term || a.CallerOwner != row.Owner) {
 		return conflict(ErrFenced, verb, "caller's term", fmt.Sprintf("%s term %d", a.CallerOwner, a.CallerTerm), fmt.Sprintf("%s term %d", row.Owner, row.Term))

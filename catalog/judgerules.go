@@ -8,9 +8,9 @@ import (
 
 // Announcing is what an announcement is held against.
 type Announcing struct {
-	Intent *Intent // of the key, or nil
-	Named  bool    // a ref names the key
-	Leased bool    // the holder has the lease of its duty, or of that marker
+	Standing *Intent // of the key; nil: none stands
+	Named    bool    // a ref names the key
+	Leased   bool    // the holder has the lease of its duty, or of that marker
 }
 
 // AnnounceIntent is the intent that an announcement leaves (03 §4 step 1). One that stands,
@@ -18,7 +18,7 @@ type Announcing struct {
 func AnnounceIntent(a *Announce, look Announcing, now time.Time) (Intent, error) {
 	const verb = "Announce"
 	in := Intent{Key: a.Key, Class: a.Class, Serves: Serves(a.Holder), State: IntentStanding}
-	standing := look.Intent
+	standing := look.Standing
 	switch {
 	case !look.Leased:
 		return Intent{}, Conflict(verb, "lease", fmt.Sprintf("%s held by %s", Serves(a.Holder), a.Holder.Owner), "not held, or expired")
@@ -100,7 +100,7 @@ func SettleIntent(in *Intent, r *Rewrite, named bool) (left *Intent, done bool) 
 // Judging is what the judge, and a confirmed reap-check, look at before they condemn a key.
 type Judging struct {
 	Intent    *Intent // nil: none stands
-	Marker    *Marker // the orphan check or the reap-check, or nil
+	Stands    *Marker // the judge's, or the reap-check; nil: none stands
 	Confirmed time.Time
 	Named     int  // refs that name the key
 	Watched   bool // a reap-check stands for it
@@ -129,8 +129,8 @@ func JudgeIntent(m MarkerRef, look Judging, now time.Time) (j Judgement, err err
 	switch {
 	case in.State != IntentStanding:
 		j.Verdict = Condemned
-	case look.Marker == nil || look.Marker.Version != m.Version:
-		return Judgement{}, MarkerConflict("CondemnIntent", m, look.Marker) // announced again meanwhile
+	case look.Stands == nil || look.Stands.Version != m.Version:
+		return Judgement{}, MovedOn("CondemnIntent", m, look.Stands) // announced again meanwhile
 	case look.Named > 0 || look.Watched:
 		j.Verdict = Named
 	case now.Before(when):
@@ -142,20 +142,20 @@ func JudgeIntent(m MarkerRef, look Judging, now time.Time) (j Judgement, err err
 	return j, nil
 }
 
-// MarkerConflict is the error for a marker that is not at its version. stored is nil if it was deleted.
-func MarkerConflict(op string, m MarkerRef, stored *Marker) error {
+// MovedOn is the conflict of a marker that is not at its version; nil: none stands.
+func MovedOn(verb string, m MarkerRef, stands *Marker) error {
 	have := "none"
-	if stored != nil {
-		have = fmt.Sprintf("version %d", stored.Version)
+	if stands != nil {
+		have = fmt.Sprintf("version %d", stands.Version)
 	}
-	return Conflict(op, fmt.Sprintf("marker %s %s", m.Duty, m.ID), fmt.Sprintf("version %d", m.Version), have)
+	return Conflict(verb, fmt.Sprintf("marker %s %s", m.Duty, m.ID), fmt.Sprintf("version %d", m.Version), have)
 }
 
 // CondemnKey is what a confirmed reap-check writes for its key (03 §6); nil: it was
 // condemned or burned before.
 func CondemnKey(m MarkerRef, look Judging, now time.Time) (*Intent, error) {
 	const verb = "CondemnKey"
-	stands, in := look.Marker, look.Intent
+	stands, in := look.Stands, look.Intent
 	ripe := look.Confirmed.Add(look.Grace)
 	switch {
 	case m.Duty != DutyReapCheck:

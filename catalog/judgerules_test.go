@@ -21,17 +21,17 @@ func TestJudgeIntent(t *testing.T) {
 		condemn bool
 		wait    time.Duration
 	}{
-		"none stands":        {Judging{Marker: at(7)}, ripe, Gone, false, 0},
+		"none stands":        {Judging{Stands: at(7)}, ripe, Gone, false, 0},
 		"condemned before":   {Judging{Intent: in(IntentCondemned), Named: 1}, ripe, Condemned, false, 0},
 		"burned before":      {Judging{Intent: in(IntentBurned)}, t0, Condemned, false, 0},
-		"announced again":    {Judging{Intent: in(IntentStanding), Marker: at(8)}, ripe, "", false, 0},
+		"announced again":    {Judging{Intent: in(IntentStanding), Stands: at(8)}, ripe, "", false, 0},
 		"marker went away":   {Judging{Intent: in(IntentStanding)}, ripe, "", false, 0},
-		"a ref names it":     {Judging{Intent: in(IntentStanding), Marker: at(7), Named: 1}, ripe, Named, false, 0},
-		"a reap-check does":  {Judging{Intent: in(IntentStanding), Marker: at(7), Watched: true}, t0, Named, false, 0},
-		"within its grace":   {Judging{Intent: in(IntentStanding), Marker: at(7)}, ripe.Add(-1), NotYet, false, 1},
-		"within its job":     {Judging{Intent: in(IntentStanding), Marker: at(7), Grace: -grace}, t0, NotYet, false, time.Minute},
-		"an orphan":          {Judging{Intent: in(IntentStanding), Marker: at(7)}, ripe, Condemned, true, 0},
-		"an orphan for long": {Judging{Intent: in(IntentStanding), Marker: at(7)}, ripe.Add(grace), Condemned, true, 0},
+		"a ref names it":     {Judging{Intent: in(IntentStanding), Stands: at(7), Named: 1}, ripe, Named, false, 0},
+		"a reap-check does":  {Judging{Intent: in(IntentStanding), Stands: at(7), Watched: true}, t0, Named, false, 0},
+		"within its grace":   {Judging{Intent: in(IntentStanding), Stands: at(7)}, ripe.Add(-1), NotYet, false, 1},
+		"within its job":     {Judging{Intent: in(IntentStanding), Stands: at(7), Grace: -grace}, t0, NotYet, false, time.Minute},
+		"an orphan":          {Judging{Intent: in(IntentStanding), Stands: at(7)}, ripe, Condemned, true, 0},
+		"an orphan for long": {Judging{Intent: in(IntentStanding), Stands: at(7)}, ripe.Add(grace), Condemned, true, 0},
 	} {
 		x.look.Grace += grace
 		j, err := JudgeIntent(m, x.look, x.now)
@@ -50,7 +50,7 @@ func TestCondemnKey(t *testing.T) {
 	const grace = time.Hour
 	m := MarkerRef{Duty: DutyReapCheck, ID: "k", Version: 7}
 	sound := func() Judging {
-		return Judging{Marker: &Marker{MarkerRef: m, Class: "c", Confirmed: true}, Confirmed: t0, Grace: grace}
+		return Judging{Stands: &Marker{MarkerRef: m, Class: "c", Confirmed: true}, Confirmed: t0, Grace: grace}
 	}
 	ripe := t0.Add(grace)
 	put, err := CondemnKey(m, sound(), ripe)
@@ -59,9 +59,9 @@ func TestCondemnKey(t *testing.T) {
 		t.Fatalf("writes %+v: %v", put, err)
 	}
 	for name, change := range map[string]func(*Judging, *time.Time, *MarkerRef){
-		"no marker":      func(l *Judging, _ *time.Time, _ *MarkerRef) { l.Marker = nil },
-		"armed since":    func(l *Judging, _ *time.Time, _ *MarkerRef) { l.Marker.Version++ },
-		"unconfirmed":    func(l *Judging, _ *time.Time, _ *MarkerRef) { l.Marker.Confirmed = false },
+		"no marker":      func(l *Judging, _ *time.Time, _ *MarkerRef) { l.Stands = nil },
+		"armed since":    func(l *Judging, _ *time.Time, _ *MarkerRef) { l.Stands.Version++ },
+		"unconfirmed":    func(l *Judging, _ *time.Time, _ *MarkerRef) { l.Stands.Confirmed = false },
 		"within a grace": func(_ *Judging, now *time.Time, _ *MarkerRef) { *now = now.Add(-1) },
 		"a ref names it": func(l *Judging, _ *time.Time, _ *MarkerRef) { l.Named = 1 },
 		"a job makes it": func(l *Judging, _ *time.Time, _ *MarkerRef) { l.Intent = &Intent{State: IntentStanding} },
@@ -96,13 +96,13 @@ func TestAnnounceIntent(t *testing.T) {
 		uploads int
 	}{
 		"a fresh key":     {Announcing{Leased: true}, true, 0},
-		"taken over":      {Announcing{Leased: true, Intent: standing(func(*Intent) {})}, true, 1},
+		"taken over":      {Announcing{Leased: true, Standing: standing(func(*Intent) {})}, true, 1},
 		"no lease":        {Announcing{}, false, 0},
 		"a ref names it":  {Announcing{Leased: true, Named: true}, false, 0},
-		"another's":       {Announcing{Leased: true, Intent: standing(func(in *Intent) { in.Serves = "gc:s" })}, false, 0},
-		"of other class":  {Announcing{Leased: true, Intent: standing(func(in *Intent) { in.Class = "x" })}, false, 0},
-		"condemned":       {Announcing{Leased: true, Intent: standing(func(in *Intent) { in.State = IntentCondemned })}, false, 0},
-		"burned long ago": {Announcing{Leased: true, Intent: standing(func(in *Intent) { in.State = IntentBurned })}, false, 0},
+		"another's":       {Announcing{Leased: true, Standing: standing(func(in *Intent) { in.Serves = "gc:s" })}, false, 0},
+		"of other class":  {Announcing{Leased: true, Standing: standing(func(in *Intent) { in.Class = "x" })}, false, 0},
+		"condemned":       {Announcing{Leased: true, Standing: standing(func(in *Intent) { in.State = IntentCondemned })}, false, 0},
+		"burned long ago": {Announcing{Leased: true, Standing: standing(func(in *Intent) { in.State = IntentBurned })}, false, 0},
 	} {
 		in, err := AnnounceIntent(&a, x.look, t0.Add(time.Hour))
 		if !x.want {

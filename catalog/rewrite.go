@@ -7,8 +7,8 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// PendingSlot is a slot that is not settled yet, with its settle marker.
-type PendingSlot struct {
+// StandingSlot is a slot that owes a settle.
+type StandingSlot struct {
 	SlotRow
 	Marker Marker
 }
@@ -22,6 +22,8 @@ const (
 	// DefaultPackWindowRefs limits a window of packs. It exceeds the size of any pack made
 	// from a window of slots, so that all of those can be merged.
 	DefaultPackWindowRefs = 100_000
+	// MaxWindowRefs is an upper bound of both limits.
+	MaxWindowRefs = 200_000
 )
 
 // MaxWindowSlots bounds a window of empty slots, which no bytes bound.
@@ -31,8 +33,8 @@ const MaxWindowSlots = 10_000
 type Window struct {
 	Chain ChainRow
 	Now   time.Time
-	Slots []PendingSlot // consecutive, in order
-	Refs  []Ref         // at or above live_from, by (stream, first)
+	Slots []StandingSlot // consecutive, in order
+	Refs  []Ref          // at or above live_from, by (stream, first)
 	// LiveFrom is the effective one of every stream in Refs, by stream id.
 	LiveFrom map[int64]segment.Pos
 	// PendingRefs counts the chain's refs from the first of Slots to its end, up to DefaultWindowRefs.

@@ -122,7 +122,7 @@ func (r *run) slice(from, to int) *run {
 
 // keepDamaged lets the chain's cursors pass the slots that failed verification. It adds the result to
 // their failures, so a slot that could not be kept is reported and tried again.
-func (s *Settler) keepDamaged(ctx context.Context, slots []catalog.PendingSlot, outs []*outcome) {
+func (s *Settler) keepDamaged(ctx context.Context, slots []catalog.StandingSlot, outs []*outcome) {
 	damaged := map[string][]*sourceError{}
 	for _, o := range outs {
 		for _, f := range o.failed {

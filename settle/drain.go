@@ -65,7 +65,7 @@ func (d draining) addUnmarked(ctx context.Context, w *catalog.Window, maxBytes i
 		}
 		if len(live) > 0 {
 			marker := catalog.Marker{MarkerRef: catalog.MarkerRef{Duty: catalog.DutySettle, ID: catalog.SettleID(c, id)}}
-			w.Slots = append(w.Slots, catalog.PendingSlot{SlotRow: catalog.SlotRow{Chain: c, ID: id}, Marker: marker})
+			w.Slots = append(w.Slots, catalog.StandingSlot{SlotRow: catalog.SlotRow{Chain: c, ID: id}, Marker: marker})
 			w.Refs = append(w.Refs, live...)
 		}
 	}

@@ -20,9 +20,9 @@ func TestExpressSlotsHaveTheirOwnAgeLimit(t *testing.T) {
 		{segment.ClassExpress, Config{SettleAge: time.Second}, time.Second},
 	} {
 		sealed := time.Unix(1000, 0)
-		slot := catalog.PendingSlot{SlotRow: catalog.SlotRow{ID: 1, Sealed: sealed}, Marker: catalog.Marker{Class: c.class}}
+		slot := catalog.StandingSlot{SlotRow: catalog.SlotRow{ID: 1, Sealed: sealed}, Marker: catalog.Marker{Class: c.class}}
 		for age, want := range map[time.Duration]string{c.due - 1: IdleYoung, c.due: ""} {
-			w := catalog.Window{Now: sealed.Add(age), Slots: []catalog.PendingSlot{slot}}
+			w := catalog.Window{Now: sealed.Add(age), Slots: []catalog.StandingSlot{slot}}
 			if _, idle := plan(&w, c.cfg.withDefaults(), catalog.Holder{}); idle != want {
 				t.Errorf("%s slot aged %v: %q, want %q", c.class, age, idle, want)
 			}

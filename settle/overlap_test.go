@@ -28,7 +28,7 @@ func TestModerateBatchesShareATurn(t *testing.T) {
 		a := newAdmission(&Config{FetchBytes: DefaultFetchBytes})
 		members := []*member{{runs: []*run{{refs: make([]catalog.Ref, refs)}}}}
 		plan := func() (batch, error) {
-			return batch{slots: make([]catalog.PendingSlot, 1), jobs: []*job{{members: members}}}, nil
+			return batch{slots: make([]catalog.StandingSlot, 1), jobs: []*job{{members: members}}}, nil
 		}
 		for i := range want + 1 {
 			_, _, err := a.admit(ctx, &lease{length: DefaultLease}, plan)

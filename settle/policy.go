@@ -23,7 +23,7 @@ const manySlots = 2500
 
 // batch is what one pass settles.
 type batch struct {
-	slots []catalog.PendingSlot
+	slots []catalog.StandingSlot
 	jobs  []*job
 
 	planned     time.Time     // before the refs were read
@@ -51,7 +51,7 @@ func plan(w *catalog.Window, cfg Config, holder catalog.Holder) (batch, string) 
 	manyRefs := cfg.RefLimits.Load(w.PendingRefs, int(w.Chain.AbsorbedEnd-slots[0].ID)) >= 1
 	young := age < cfg.SettleAge && w.Chain.TransitBytes < cfg.SettleBytes && !many && !manyRefs
 	// Status reports a failure until its retry succeeds, so the retry does not wait for a full batch.
-	retry := slices.ContainsFunc(slots, func(s catalog.PendingSlot) bool { return retries.IsFailure(s.Marker.LastError) })
+	retry := slices.ContainsFunc(slots, func(s catalog.StandingSlot) bool { return retries.IsFailure(s.Marker.LastError) })
 	if young && !retry {
 		return batch{}, IdleYoung
 	}
@@ -101,7 +101,7 @@ func objectRule(members []*member, cfg Config) func(*member) bool {
 // settleable leaves out void slots that hold rows: they wait for an operator's
 // word (03 §2), and nothing may resolve their markers meanwhile. A batch is
 // consecutive slots, so it ends there, or begins behind.
-func settleable(slots []catalog.PendingSlot) []catalog.PendingSlot {
+func settleable(slots []catalog.StandingSlot) []catalog.StandingSlot {
 	for len(slots) > 0 && parked(&slots[0]) {
 		slots = slots[1:]
 	}
@@ -113,7 +113,7 @@ func settleable(slots []catalog.PendingSlot) []catalog.PendingSlot {
 	return slots
 }
 
-func parked(s *catalog.PendingSlot) bool { return s.Void && s.Next > s.First }
+func parked(s *catalog.StandingSlot) bool { return s.Void && s.Next > s.First }
 
 // membersOf groups refs by stream, in order of name: the order of the chunks in every
 // source and every output. liveFrom is by stream id. It sorts all in place, and the members

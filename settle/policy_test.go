@@ -9,8 +9,8 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-func standing(id segment.ID, sealed time.Time) catalog.PendingSlot {
-	return catalog.PendingSlot{SlotRow: catalog.SlotRow{ID: id, First: segment.Seq(id) * 100, Next: segment.Seq(id)*100 + 100, Sealed: sealed}}
+func standing(id segment.ID, sealed time.Time) catalog.StandingSlot {
+	return catalog.StandingSlot{SlotRow: catalog.SlotRow{ID: id, First: segment.Seq(id) * 100, Next: segment.Seq(id)*100 + 100, Sealed: sealed}}
 }
 
 func slotRef(stream string, id int64, first, last, prev segment.Seq, bytes int64) catalog.Ref {
@@ -27,7 +27,7 @@ func TestPlanIsDueByTheNumberOfSlots(t *testing.T) {
 		age   time.Duration
 		idle  string
 	}{{manySlots - 1, 0, IdleYoung}, {manySlots, 0, ""}, {manySlots, time.Hour, IdleYoung}} {
-		w := catalog.Window{Slots: []catalog.PendingSlot{standing(7, time.Time{})}, Chain: catalog.ChainRow{AbsorbedEnd: 7 + c.slots}}
+		w := catalog.Window{Slots: []catalog.StandingSlot{standing(7, time.Time{})}, Chain: catalog.ChainRow{AbsorbedEnd: 7 + c.slots}}
 		if _, idle := plan(&w, Config{SettleAge: c.age}.withDefaults(), catalog.Holder{}); idle != c.idle {
 			t.Errorf("%+v: got %q", c, idle)
 		}
@@ -48,7 +48,7 @@ func TestPlanIsDueByAgeOrBytes(t *testing.T) {
 		{"much transit", 0, cfg.SettleBytes, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			w := catalog.Window{Now: now, Slots: []catalog.PendingSlot{standing(1, now.Add(-c.age)), standing(2, now)}}
+			w := catalog.Window{Now: now, Slots: []catalog.StandingSlot{standing(1, now.Add(-c.age)), standing(2, now)}}
 			w.Chain.TransitBytes = c.transit
 			b, idle := plan(&w, cfg, catalog.Holder{})
 			if idle != c.idle {
@@ -66,7 +66,7 @@ func TestPlanIsDueByAgeOrBytes(t *testing.T) {
 
 func TestPlanGivesLargeStreamsObjectsAndPacksTheRest(t *testing.T) {
 	cfg := Config{SettleAge: -1, StreamObjectMin: 1000}.withDefaults()
-	w := catalog.Window{Slots: []catalog.PendingSlot{standing(3, time.Time{}), standing(4, time.Time{})}, Refs: []catalog.Ref{
+	w := catalog.Window{Slots: []catalog.StandingSlot{standing(3, time.Time{}), standing(4, time.Time{})}, Refs: []catalog.Ref{
 		slotRef("b-small", 2, 301, 310, 0, 999),
 		slotRef("a-large", 1, 311, 320, 0, 600),
 		slotRef("a-large", 1, 411, 420, 320, 400),
@@ -111,7 +111,7 @@ func TestRunsNeverSpanAGap(t *testing.T) {
 }
 
 func TestPlanLeavesVoidSlotsWithRowsAlone(t *testing.T) {
-	void := func(id segment.ID, rows bool) catalog.PendingSlot {
+	void := func(id segment.ID, rows bool) catalog.StandingSlot {
 		s := standing(id, time.Time{})
 		s.Void = true
 		if !rows {
@@ -119,7 +119,7 @@ func TestPlanLeavesVoidSlotsWithRowsAlone(t *testing.T) {
 		}
 		return s
 	}
-	w := catalog.Window{Slots: []catalog.PendingSlot{void(1, true), void(2, false), standing(3, time.Time{}), void(4, true), standing(5, time.Time{})}}
+	w := catalog.Window{Slots: []catalog.StandingSlot{void(1, true), void(2, false), standing(3, time.Time{}), void(4, true), standing(5, time.Time{})}}
 	b, _ := plan(&w, Config{SettleAge: -1}.withDefaults(), catalog.Holder{})
 	if len(b.slots) != 2 || b.slots[0].ID != 2 || b.slots[1].ID != 3 {
 		t.Fatalf("slots %+v", b.slots)
@@ -171,7 +171,7 @@ func TestPlanBoundsStreamObjectsByDefault(t *testing.T) {
 		{streams: 50, mib: 4, jobs: 50},
 		{streams: 200, mib: 1, objectMin: 1 << 20, jobs: 200},
 	} {
-		w := catalog.Window{Slots: []catalog.PendingSlot{standing(3, time.Time{})}}
+		w := catalog.Window{Slots: []catalog.StandingSlot{standing(3, time.Time{})}}
 		for i := range c.streams {
 			seq := segment.Seq(300 + i)
 			w.Refs = append(w.Refs, slotRef(strings.Repeat("s", int(i+1)), i+1, seq, seq, 0, c.mib<<20))

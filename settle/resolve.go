@@ -15,7 +15,7 @@ import (
 // resolve is step 6. The markers of members that failed are put off with the
 // reason, so that their slots hold up nobody; then the catalog resolves those of
 // all slots that no ref names any more.
-func (s *Settler) resolve(ctx context.Context, chain segment.Chain, slots []catalog.PendingSlot, outs []*outcome) (int, error) {
+func (s *Settler) resolve(ctx context.Context, chain segment.Chain, slots []catalog.StandingSlot, outs []*outcome) (int, error) {
 	markers := make([]catalog.MarkerRef, len(slots))
 	for i := range slots {
 		markers[i] = slots[i].Marker.MarkerRef
@@ -33,10 +33,10 @@ func (s *Settler) resolve(ctx context.Context, chain segment.Chain, slots []cata
 	if len(outs) == 0 && resolved < len(slots) {
 		// Nothing of these slots is live, and yet refs name them: the walk of a trim has
 		// still to retire those, and makes the markers due then.
-		return resolved, s.postpone(ctx, slots, func(slot *catalog.PendingSlot) error { return retries.Deferral(slot.Marker, errWalk) })
+		return resolved, s.postpone(ctx, slots, func(slot *catalog.StandingSlot) error { return retries.Deferral(slot.Marker, errWalk) })
 	}
 	cause := causes(outs)
-	return resolved, s.postpone(ctx, slots, func(slot *catalog.PendingSlot) error {
+	return resolved, s.postpone(ctx, slots, func(slot *catalog.StandingSlot) error {
 		return cause[segment.SlotKey(slot.Chain, slot.ID)]
 	})
 }
@@ -59,7 +59,7 @@ func causes(outs []*outcome) map[string]error {
 	return out
 }
 
-func (s *Settler) postpone(ctx context.Context, slots []catalog.PendingSlot, cause func(*catalog.PendingSlot) error) error {
+func (s *Settler) postpone(ctx context.Context, slots []catalog.StandingSlot, cause func(*catalog.StandingSlot) error) error {
 	for i := range slots {
 		slot := &slots[i]
 		why := cause(slot)

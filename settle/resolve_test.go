@@ -16,7 +16,7 @@ func TestPostponeWaitsAsAsked(t *testing.T) {
 	w, err := x.db.Window(t.Context(), x.chain, 1<<30)
 	must(t, err)
 	asked := fmt.Errorf("stream %q: %w", "s", &objstore.Error{Op: "get", Key: "k", Kind: objstore.ErrUnavailable, RetryAfter: 50 * time.Minute})
-	must(t, x.settler(now()).postpone(t.Context(), w.Slots, func(*catalog.PendingSlot) error { return asked }))
+	must(t, x.settler(now()).postpone(t.Context(), w.Slots, func(*catalog.StandingSlot) error { return asked }))
 	ms, err := x.db.MarkersOf(t.Context(), catalog.DutySettle, "", 10)
 	must(t, err)
 	if want := x.clock.Now().Add(50 * time.Minute); len(ms) != 1 || ms[0].Due.Before(want) {

@@ -47,7 +47,7 @@ func (t *tx) absorb(a *catalog.Absorb) (out catalog.Absorbed, err error) {
 	}
 	look := catalog.Absorbing{Term: in.term}
 	if len(in.stood) == 1 && a.Slot.ID < row.AbsorbedEnd {
-		look.Slot = &in.stood[0]
+		look.Stood = &in.stood[0]
 	}
 	already, err := catalog.CheckAbsorb(&row, a, look, t.now)
 	if err != nil || already {

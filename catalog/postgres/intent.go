@@ -101,7 +101,7 @@ func (t *tx) announce(a *catalog.Announce) (catalog.Intent, error) {
 	if err != nil {
 		return catalog.Intent{}, err
 	}
-	put, err := catalog.AnnounceIntent(a, catalog.Announcing{Intent: in, Named: *named > 0, Leased: *leased}, t.now)
+	put, err := catalog.AnnounceIntent(a, catalog.Announcing{Standing: in, Named: *named > 0, Leased: *leased}, t.now)
 	if err != nil {
 		return put, err
 	}

@@ -50,7 +50,7 @@ func (t *tx) movedOn(verb string, m catalog.MarkerRef) error {
 	if err := t.flush(); err != nil {
 		return err
 	}
-	return catalog.MarkerConflict(verb, m, have.m)
+	return catalog.MovedOn(verb, m, have.m)
 }
 
 // CondemnKey condemns a settled key for a confirmed reap-check. From here nobody
@@ -75,7 +75,7 @@ func (d *DB) CondemnKey(ctx context.Context, m catalog.MarkerRef) error {
 			return err
 		}
 		put, err := catalog.CondemnKey(m, catalog.Judging{
-			Intent: in, Marker: stands.m, Confirmed: stands.confirmed, Named: *named, Grace: t.graceOf(settings),
+			Intent: in, Stands: stands.m, Confirmed: stands.confirmed, Named: *named, Grace: t.graceOf(settings),
 		}, t.now)
 		if err != nil || put == nil {
 			return err
@@ -145,7 +145,7 @@ func (d *DB) CondemnIntent(ctx context.Context, m catalog.MarkerRef) (v catalog.
 			return err
 		}
 		j, err := catalog.JudgeIntent(m, catalog.Judging{
-			Intent: in.in, Marker: stands.m, Named: *named, Watched: watcher.m != nil, Grace: t.orphanGraceOf(settings),
+			Intent: in.in, Stands: stands.m, Named: *named, Watched: watcher.m != nil, Grace: t.orphanGraceOf(settings),
 		}, t.now)
 		v, out = j.Verdict, j.Intent
 		if err != nil {

@@ -53,8 +53,8 @@ func idsOf(refs []catalog.Ref) (streams, epochs, firsts []int64) {
 
 // askStanding reads those of the refs that stand, whatever they look like now. It takes
 // no lock: deleteRefs finds out whether one moved since.
-func (t *tx) askStanding(refs []catalog.Ref) column.StoredRefs {
-	out := make(column.StoredRefs, len(refs))
+func (t *tx) askStanding(refs []catalog.Ref) column.Standing {
+	out := make(column.Standing, len(refs))
 	streams, epochs, firsts := idsOf(refs)
 	t.ask("SELECT "+refCols+` FROM unnest($1::int8[], $2::int8[], $3::int8[]) j(stream, epoch, first)
  JOIN ref r ON r.stream = j.stream AND r.epoch = j.epoch AND r.first = j.first`+refJoins, func(scan column.Scan) error {

@@ -66,10 +66,10 @@ func (t *tx) windowSlots(w *catalog.Window, maxBytes int64, limit int) (full boo
 	var bytes int64
 	seen := 0
 	// The inner LIMIT forces a lookup by key. With a plain join, the planner may scan all due markers for each slot.
-	err = t.query("SELECT "+column.PendingSlots+` FROM slot s CROSS JOIN LATERAL (SELECT * FROM marker m WHERE m.duty = 'settle'
+	err = t.query("SELECT "+column.StandingSlots+` FROM slot s CROSS JOIN LATERAL (SELECT * FROM marker m WHERE m.duty = 'settle'
  AND m.id = lpad(to_hex(s.epoch), 8, '0') || '.' || lpad(to_hex(s.shard), 8, '0') || '.' || lpad(to_hex(s.id), 16, '0') LIMIT 1) m
  WHERE s.epoch = $1::int8 AND s.shard = $2::int8 AND s.owed AND m.due <= $3 ORDER BY s.id LIMIT $4`, func(scan column.Scan) error {
-		s, err := column.PendingSlot(scan)
+		s, err := column.StandingSlot(scan)
 		if err != nil {
 			return err
 		}

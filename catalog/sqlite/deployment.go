@@ -26,7 +26,7 @@ func (d *DB) Now(ctx context.Context) (time.Time, error) {
 	return d.clock(), nil
 }
 
-// Settings returns a zero deployment if the catalog was never initialised.
+// Settings reads what stands; a deployment of Nil means never initialised.
 func (t *tx) Settings() (catalog.Settings, error) {
 	out := catalog.Settings{Schema: schemaVersion}
 	err := t.query("SELECT name, value, old, effective FROM settings", func(scan column.Scan) error {

@@ -12,7 +12,7 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// Marker returns a marker or nil, and when it was confirmed.
+// Marker reads one, nil if none stands, and when it was confirmed.
 func (t *tx) Marker(d catalog.Duty, id string) (m *catalog.Marker, confirmed time.Time, err error) {
 	err = t.query("SELECT "+column.Markers+" FROM marker WHERE duty = ? AND id = ?", func(scan column.Scan) error {
 		var ns int64
@@ -188,7 +188,7 @@ func (t *tx) nextDue(duty catalog.Duty) (time.Time, bool, error) {
 	return column.At(free), foundFree, nil
 }
 
-// Leased reports whether the holder has the lease of its duty, or of that marker.
+// Leased says whether the holder has the lease of its duty, or of that marker.
 func (t *tx) Leased(h catalog.Holder) (bool, error) {
 	var n int
 	_, err := t.one(`SELECT (SELECT COUNT(*) FROM lease WHERE duty = ?1 AND id = ?2 AND owner = ?3 AND lease_end > ?4)

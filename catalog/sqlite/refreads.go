@@ -37,19 +37,19 @@ func (t *tx) refs(q string, args ...any) ([]catalog.LiveRef, error) {
 	return all(t, scanLiveRef, q, args...)
 }
 
-func (t *tx) CheckKinds(op string) error {
+func (t *tx) CheckKinds(verb string) error {
 	var kind, key string
 	odd, err := t.one("SELECT kind, key FROM object WHERE kind <> 'slot' AND kind <> 'stream' AND kind <> 'pack' AND kind <> 'lost' LIMIT 1", nil, &kind, &key)
 	if err != nil {
 		return err
 	}
 	if odd {
-		return catalog.ErrUnknownKind(op, catalog.RefKind(kind), key)
+		return catalog.ErrUnknownKind(verb, catalog.RefKind(kind), key)
 	}
 	return nil
 }
 
-func (t *tx) StoredRefs(refs []catalog.Ref) (column.StoredRefs, error) {
+func (t *tx) StoredRefs(refs []catalog.Ref) (column.Standing, error) {
 	set, err := idsOf(refs)
 	if err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func (t *tx) StoredRefs(refs []catalog.Ref) (column.StoredRefs, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := make(column.StoredRefs, len(have))
+	out := make(column.Standing, len(have))
 	for _, l := range have {
 		out[column.IDOf(&l.Ref)] = l
 	}

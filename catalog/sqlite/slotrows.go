@@ -29,8 +29,8 @@ func (t *tx) SlotsNewestFirst(c segment.Chain, from segment.ID, visit func(*cata
 	return each(t, decode, visit, "SELECT id, next, bytes, void FROM slot WHERE epoch = ? AND shard = ? AND id >= ? ORDER BY id DESC", c.Epoch, c.Shard, int64(from))
 }
 
-func (t *tx) DuePendingSlots(c segment.Chain, visit func(*catalog.PendingSlot) bool) error {
-	return each(t, column.PendingSlot, visit, "SELECT "+column.PendingSlots+` FROM slot s CROSS JOIN marker m ON m.duty = 'settle' AND m.id = printf('%08x.%08x.%016x', s.epoch, s.shard, s.id)
+func (t *tx) DuePendingSlots(c segment.Chain, visit func(*catalog.StandingSlot) bool) error {
+	return each(t, column.StandingSlot, visit, "SELECT "+column.StandingSlots+` FROM slot s CROSS JOIN marker m ON m.duty = 'settle' AND m.id = printf('%08x.%08x.%016x', s.epoch, s.shard, s.id)
  WHERE s.epoch = ? AND s.shard = ? AND s.owed = 1 AND m.due <= ? ORDER BY s.id`, c.Epoch, c.Shard, column.Nanos(t.now))
 }
 
@@ -65,10 +65,10 @@ func (t *tx) FirstPendingSealed(c segment.Chain) (time.Time, error) {
 	return column.At(sealed), err
 }
 
-func (t *tx) InsertSlot(s *catalog.SlotRow, key string, pending bool) error {
+func (t *tx) InsertSlot(s *catalog.SlotRow, key string, owed bool) error {
 	return t.exec("INSERT INTO slot VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
 		s.Epoch, s.Shard, int64(s.ID), int64(s.First), int64(s.Next), s.Bytes, column.SlotUUID(s), s.Prev[:], int64(s.Digest), int64(s.Term),
-		column.Nanos(s.Sealed), s.Closed, s.Void, key, pending)
+		column.Nanos(s.Sealed), s.Closed, s.Void, key, owed)
 }
 
 func (t *tx) DeleteSlotsBefore(c segment.Chain, end segment.ID) error {

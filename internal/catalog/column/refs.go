@@ -63,11 +63,11 @@ type RefID [3]int64
 // IDOf is the key of a ref.
 func IDOf(r *catalog.Ref) RefID { return RefID{r.StreamID, int64(r.Epoch), int64(r.First)} }
 
-// StoredRefs are refs as the catalog has them.
-type StoredRefs map[RefID]catalog.LiveRef
+// Standing are refs as they stand.
+type Standing map[RefID]catalog.LiveRef
 
 // Of is the one that begins where r does, nil if none does.
-func (s StoredRefs) Of(r *catalog.Ref) *catalog.LiveRef {
+func (s Standing) Of(r *catalog.Ref) *catalog.LiveRef {
 	if l, ok := s[IDOf(r)]; ok {
 		return &l
 	}
@@ -75,7 +75,7 @@ func (s StoredRefs) Of(r *catalog.Ref) *catalog.LiveRef {
 }
 
 // At is the one that begins at a position of a stream, nil if none does.
-func (s StoredRefs) At(stream int64, at segment.Pos) *catalog.Ref {
+func (s Standing) At(stream int64, at segment.Pos) *catalog.Ref {
 	if l, ok := s[RefID{stream, int64(at.Epoch), int64(at.Seq)}]; ok {
 		return &l.Ref
 	}

@@ -62,16 +62,16 @@ func Slot(scan Scan, more ...any) (catalog.SlotRow, error) {
 	return r, err
 }
 
-// PendingSlots are Slots and the columns of their settle markers, m.
-const PendingSlots = Slots + ", m.version, m.due, m.class, m.lease_owner, m.lease_end, m.attempts, m.last_error"
+// StandingSlots are Slots and the columns of their settle markers, m.
+const StandingSlots = Slots + ", m.version, m.due, m.class, m.lease_owner, m.lease_end, m.attempts, m.last_error"
 
-// PendingSlot reads PendingSlots.
-func PendingSlot(scan Scan) (catalog.PendingSlot, error) {
+// StandingSlot reads StandingSlots.
+func StandingSlot(scan Scan) (catalog.StandingSlot, error) {
 	var m catalog.Marker
 	var due, lease int64
 	s, err := Slot(scan, &m.Version, &due, (*string)(&m.Class), &m.LeaseOwner, &lease, &m.Attempts, &m.LastError)
 	m.Duty, m.ID, m.Due, m.LeaseEnd = catalog.DutySettle, catalog.SettleID(s.Chain, s.ID), At(due), At(lease)
-	return catalog.PendingSlot{SlotRow: s, Marker: m}, err
+	return catalog.StandingSlot{SlotRow: s, Marker: m}, err
 }
 
 // Stream reads Streams but the name, which goes to name, and more columns after them.

@@ -56,7 +56,7 @@ func (t tx) absorb(a *catalog.Absorb) (catalog.Absorbed, error) {
 // absorbing reads the slot that is stored at the position of s, and the row of its term.
 func (t tx) absorbing(s *catalog.SlotRow, row *catalog.ChainRow) (stored catalog.Absorbing, err error) {
 	if s.ID < row.AbsorbedEnd {
-		if stored.Slot, err = t.slot(s.Chain, s.ID); err != nil {
+		if stored.Stood, err = t.slot(s.Chain, s.ID); err != nil {
 			return stored, err
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 )
 
-// Liveness returns all refs that name a key. An error does not mean that none does.
+// Liveness returns all refs that name a key. An error says nothing about the key.
 func (c *Catalog) Liveness(ctx context.Context, key string) ([]catalog.LiveRef, error) {
 	if key == "" {
 		return nil, catalog.Invalid("Liveness", "no key")
@@ -68,7 +68,7 @@ func (t tx) judging(op string, m catalog.MarkerRef) (stored catalog.Judging, err
 	if stored.Intent, err = t.Intent(m.ID); err != nil {
 		return stored, err
 	}
-	if stored.Marker, stored.Confirmed, err = t.Marker(m.Duty, m.ID); err != nil {
+	if stored.Stands, stored.Confirmed, err = t.Marker(m.Duty, m.ID); err != nil {
 		return stored, err
 	}
 	stored.Named, err = t.CountObjectRefs(m.ID)

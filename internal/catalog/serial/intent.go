@@ -36,7 +36,7 @@ func (c *Catalog) Announce(ctx context.Context, a catalog.Announce) (catalog.Int
 		if err := errors.Join(intentErr, refsErr, leaseErr, graceErr); err != nil {
 			return catalog.Intent{}, err
 		}
-		intent, err := t.guards.AnnounceIntent(&a, catalog.Announcing{Intent: stored, Named: refs > 0, Leased: leased}, t.Now())
+		intent, err := t.guards.AnnounceIntent(&a, catalog.Announcing{Standing: stored, Named: refs > 0, Leased: leased}, t.Now())
 		if err != nil {
 			return catalog.Intent{}, err
 		}

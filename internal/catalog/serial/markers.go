@@ -55,7 +55,7 @@ func (t tx) restartAfterGrace(op string, m catalog.MarkerRef, confirmed time.Tim
 	if err != nil {
 		return err
 	}
-	return catalog.MarkerConflict(op, m, stored)
+	return catalog.MovedOn(op, m, stored)
 }
 
 // TakeDue leases markers that are due, earliest first.

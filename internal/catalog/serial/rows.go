@@ -61,7 +61,7 @@ type SlotRows interface {
 	// SlotsNewestFirst may set only ID, Next, Bytes and Void.
 	SlotsNewestFirst(c segment.Chain, from segment.ID, visit func(*catalog.SlotRow) (stop bool)) error
 	// DuePendingSlots visits the pending slots whose markers are due, in order.
-	DuePendingSlots(c segment.Chain, visit func(*catalog.PendingSlot) (stop bool)) error
+	DuePendingSlots(c segment.Chain, visit func(*catalog.StandingSlot) (stop bool)) error
 	KeptSlots(segment.Chain) ([]segment.ID, error)
 
 	InsertSlot(s *catalog.SlotRow, key string, pending bool) error
@@ -108,7 +108,7 @@ type RefRows interface {
 	// CheckKinds fails if any ref has a kind that this build does not know. That stops every delete.
 	CheckKinds(op string) error
 	// StoredRefs finds the refs that begin where the given ones do.
-	StoredRefs([]catalog.Ref) (column.StoredRefs, error)
+	StoredRefs([]catalog.Ref) (column.Standing, error)
 	// RefsBefore finds the ref that precedes each of the given ones. It may return others too.
 	RefsBefore([]catalog.Ref) ([]catalog.LiveRef, error)
 

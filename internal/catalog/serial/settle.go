@@ -35,15 +35,12 @@ func (c *Catalog) Window(ctx context.Context, chain segment.Chain, maxBytes int6
 }
 
 // windowSlots takes the first slot whatever its size.
-func (t tx) windowSlots(chain segment.Chain, maxBytes int64) (slots []catalog.PendingSlot, err error) {
+func (t tx) windowSlots(chain segment.Chain, maxBytes int64) (slots []catalog.StandingSlot, err error) {
 	var bytes int64
-	err = t.DuePendingSlots(chain, func(s *catalog.PendingSlot) (stop bool) {
+	err = t.DuePendingSlots(chain, func(s *catalog.StandingSlot) (stop bool) {
 		bytes += s.Bytes
-		if len(slots) > 0 {
-			consecutive := s.ID == slots[len(slots)-1].ID+1
-			if !consecutive || bytes > maxBytes {
-				return true
-			}
+		if n := len(slots); n > 0 && (s.ID != slots[n-1].ID+1 || bytes > maxBytes) {
+			return true
 		}
 		slots = append(slots, *s)
 		return len(slots) == catalog.MaxWindowSlots

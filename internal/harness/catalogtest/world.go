@@ -17,7 +17,7 @@ import (
 // Options of a catalog to be made.
 type Options struct {
 	Clock func() time.Time
-	// WindowRefs replaces catalog.DefaultWindowRefs and catalog.DefaultPackWindowRefs, if it is not 0.
+	// WindowRefs lowers catalog.MaxWindowRefs, if it is not 0.
 	WindowRefs int
 }
 

@@ -93,11 +93,11 @@ func (t *tx) insertDead(a *catalog.Absorb) {
 
 // condemnKey injects Version, Confirmed and Named.
 func (c *Catalog) condemnKey(m catalog.MarkerRef, stored catalog.Judging, now time.Time) (*catalog.Intent, error) {
-	if c.skip[Version] && stored.Marker != nil {
-		stored.Marker.Version = m.Version
+	if c.skip[Version] && stored.Stands != nil {
+		stored.Stands.Version = m.Version
 	}
-	if c.skip[Confirmed] && stored.Marker != nil {
-		stored.Marker.Confirmed, stored.Confirmed = true, now.Add(-stored.Grace)
+	if c.skip[Confirmed] && stored.Stands != nil {
+		stored.Stands.Confirmed, stored.Confirmed = true, now.Add(-stored.Grace)
 	}
 	if c.skip[Named] {
 		stored.Named = 0
@@ -107,8 +107,8 @@ func (c *Catalog) condemnKey(m catalog.MarkerRef, stored catalog.Judging, now ti
 
 // judgeIntent injects Version, OrphanGrace and Condemned.
 func (c *Catalog) judgeIntent(m catalog.MarkerRef, stored catalog.Judging, now time.Time) (catalog.Judgement, error) {
-	if c.skip[Version] && stored.Marker != nil {
-		stored.Marker.Version = m.Version
+	if c.skip[Version] && stored.Stands != nil {
+		stored.Stands.Version = m.Version
 	}
 	if c.skip[OrphanGrace] && stored.Intent != nil {
 		if due := catalog.JudgeAt(stored.Intent, stored.Grace); now.Before(due) {
@@ -143,8 +143,8 @@ func swapWhateverIsStored(r *catalog.Rewrite, live []segment.Pos, found int, sto
 }
 
 func announceBurnedKey(a *catalog.Announce, stored catalog.Announcing, now time.Time) (catalog.Intent, error) {
-	if stored.Intent != nil && stored.Intent.State != catalog.IntentStanding {
-		stored.Intent = nil
+	if stored.Standing != nil && stored.Standing.State != catalog.IntentStanding {
+		stored.Standing = nil
 	}
 	return catalog.AnnounceIntent(a, stored, now)
 }

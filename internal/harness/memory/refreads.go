@@ -9,8 +9,8 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-func (t *tx) StoredRefs(refs []catalog.Ref) (column.StoredRefs, error) {
-	found := make(column.StoredRefs, len(refs))
+func (t *tx) StoredRefs(refs []catalog.Ref) (column.Standing, error) {
+	found := make(column.Standing, len(refs))
 	for i := range refs {
 		stored, ok := t.ref.get(keyOf(&refs[i]))
 		if !ok {

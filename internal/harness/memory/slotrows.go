@@ -59,8 +59,8 @@ func (t *tx) SlotsNewestFirst(c segment.Chain, from segment.ID, visit func(*cata
 	return nil
 }
 
-func (t *tx) DuePendingSlots(c segment.Chain, visit func(*catalog.PendingSlot) bool) error {
-	var due catalog.PendingSlot
+func (t *tx) DuePendingSlots(c segment.Chain, visit func(*catalog.StandingSlot) bool) error {
+	var due catalog.StandingSlot
 	for k, s := range t.owed.from(slotKey{c, 0}) {
 		if k.Chain != c {
 			break
@@ -69,7 +69,7 @@ func (t *tx) DuePendingSlots(c segment.Chain, visit func(*catalog.PendingSlot) b
 		if !ok || t.now.Before(m.Due) {
 			continue
 		}
-		due = catalog.PendingSlot{SlotRow: s.SlotRow, Marker: m.Marker}
+		due = catalog.StandingSlot{SlotRow: s.SlotRow, Marker: m.Marker}
 		if visit(&due) {
 			break
 		}
