@@ -5,6 +5,8 @@ import (
 	"errors"
 	"iter"
 	"net/http"
+	"net/http/httptest"
+	"net/url"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -282,4 +284,43 @@ func TestSlowFollowerGetsNoRowThatWasErasedMeanwhile(t *testing.T) {
 			})
 		})
 	}
+}
+
+type transportFunc func(*http.Request) (*http.Response, error)
+
+func (f transportFunc) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }
+
+// The catalog names a writer just before it serves a shard, so its request for the owner can reach itself.
+func TestFollowerDoesNotRelayItsOwnRead(t *testing.T) {
+	sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
+		d := deploy(x, localtier.AckLocal)
+		var serves atomic.Bool
+		var b *broker.Broker
+		top := x.Newest()
+		toItself := transportFunc(func(r *http.Request) (*http.Response, error) {
+			if !r.URL.Query().Has("follow") {
+				return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
+			}
+			if !serves.Load() {
+				return refused{}.RoundTrip(r)
+			}
+			b.Serve(d.writer.Log, top)
+			return httpapi.InProcess{Handler: httpapi.Handler(httpapi.Deps{Broker: b})}.RoundTrip(r)
+		})
+		remote := &httpapi.Remote{Transport: toItself}
+		b = sitetest.Must(broker.New(x.Node(nil), broker.RoleWriter, broker.Options{Remote: remote}))(t)
+		b.Serve(nil, top)
+		d.publish("a")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		time.AfterFunc(5*time.Second, func() { serves.Store(true) })
+		time.AfterFunc(20*time.Second, func() { d.append("b") })
+		// Only a follower over HTTP has the format of the forwarded one, and so shares its read.
+		w := httptest.NewRecorder()
+		target := "/v1/streams/" + url.PathEscape(stream) + "/rows?follow=true&limit=2"
+		httpapi.Handler(httpapi.Deps{Broker: b, Remote: remote}).ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodGet, target, nil))
+		if !strings.Contains(w.Body.String(), `"payload":"b"`) {
+			t.Errorf("the follower got %s", w.Body)
+		}
+	})
 }

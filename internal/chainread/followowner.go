@@ -160,6 +160,11 @@ func (f *following) readOwner(ctx context.Context, at Origin) error {
 	}
 	defer up.Close()
 	start := up.Start()
+	// The catalog can name this process while its log is starting or has lost contact. If the request has reached
+	// that log, its follower shares this read, and each would wait for the other's rows.
+	if reachedItself := start.Term != 0 && start.Term == f.view.LogOf(f.chain).Term; reachedItself {
+		return errNextRound
+	}
 	row, err := f.view.Catalog.Chain(ctx, f.chain)
 	if err != nil {
 		return err
