@@ -270,7 +270,9 @@ func TestSlowFollowerGetsNoRowThatWasErasedMeanwhile(t *testing.T) {
 				}
 				next, stop := iter.Pull2(b.As(broker.Caller{}).FollowRows(t.Context(), stream, broker.Range{}, func(broker.Start) {}))
 				defer stop()
-				next()
+				if _, err, _ := next(); err != nil {
+					t.Fatal(err)
+				}
 				d.append("b")
 				time.Sleep(time.Second)
 				d.Erase(stream, d.publish("x").Seq)
