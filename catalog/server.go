@@ -9,6 +9,9 @@ import (
 type Server interface {
 	// Remote reports whether calls cross a network. Latency and Delay are zero otherwise.
 	Remote() bool
+	// Separate reports whether the catalog can be unreachable while its process runs. Writers then acknowledge
+	// uploads that the catalog does not have yet, so a read must check the bucket for them.
+	Separate() bool
 	// Latency is the recent time of a round trip, or zero if it is unknown.
 	Latency() time.Duration
 	// Delay is how long responses take, or zero if they are fast. It extends time limits.
@@ -32,6 +35,7 @@ type Server interface {
 type NoServer struct{}
 
 func (NoServer) Remote() bool                                         { return false }
+func (NoServer) Separate() bool                                       { return false }
 func (NoServer) Latency() time.Duration                               { return 0 }
 func (NoServer) Delay() time.Duration                                 { return 0 }
 func (NoServer) Incarnations() int64                                  { return 0 }

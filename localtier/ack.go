@@ -97,9 +97,9 @@ func (d *durability) acknowledge(ctx context.Context, end wal.Offset, last segme
 		return d.mirror.Wait(ctx, end.Segment, last)
 	}
 	if ack == AckShared {
-		// The catalog checks the term when it absorbs the slot, so no lease is needed.
+		// The catalog checks the term when it absorbs the slot, and a stored slot precedes any fence, so no lease is needed.
 		ctx, done := d.shard.traced(ctx, Traced{Step: TraceShared, Segment: end.Segment})
-		err := d.waitShared(ctx, end.Segment)
+		err := d.waitStored(ctx, end.Segment)
 		done(err)
 		return err
 	}
@@ -132,12 +132,33 @@ const poisonPoll = time.Second
 
 // waitShared returns once the segment is absorbed.
 func (d *durability) waitShared(ctx context.Context, id segment.ID) error {
+	return d.waitUpload(ctx, id, &d.progress.absorbed)
+}
+
+// waitStored returns once the segment is absorbed or stored. That suffices only to acknowledge an append.
+func (d *durability) waitStored(ctx context.Context, id segment.ID) error {
+	return d.waitUpload(ctx, id, &d.progress.stored)
+}
+
+// awaitCatalog returns once the catalog has an acknowledged row, in the mirror or in an absorbed slot.
+func (d *durability) awaitCatalog(ctx context.Context, id segment.ID, row segment.Seq) error {
+	d.progress.mu.Lock()
+	mirrored := d.mirror.NextLocked() > row
+	d.progress.mu.Unlock()
+	if mirrored {
+		return nil
+	}
+	return d.waitShared(ctx, id)
+}
+
+// waitUpload returns once a field of the progress has reached the segment.
+func (d *durability) waitUpload(ctx context.Context, id segment.ID, reached *segment.ID) error {
 	var poll <-chan time.Time
 	p := d.progress
 	for {
 		poison := d.WAL().Err()
 		p.mu.Lock()
-		done, stopped, changed := p.absorbed >= id, p.stopped, p.changed
+		done, stopped, changed := *reached >= id, p.stopped, p.changed
 		sealed := len(p.sealed) > 0 && p.sealed[len(p.sealed)-1].ID >= id
 		p.mu.Unlock()
 		switch {

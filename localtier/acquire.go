@@ -81,10 +81,31 @@ func (s *shardLog) inherit(ctx context.Context, row catalog.ChainRow) error {
 	return s.catalog.Audit(ctx, "damage", s.chain.String(), "producer state was lost: "+err.Error())
 }
 
+// An owner that has left more than usualUnabsorbed slots may be storing further ones, faster than they are
+// absorbed. It is made to pause for each absorbsPerPause slots.
+const usualUnabsorbed, absorbsPerPause = 1, 64
+
+// absorbWinner is absorbStanding after the old owner has won the race for a position.
+func (s *shardLog) absorbWinner(ctx context.Context, row catalog.ChainRow) (catalog.ChainRow, error) {
+	if err := s.rollback.pauseOldOwner(ctx); err != nil {
+		return row, err
+	}
+	return s.absorbStanding(ctx, row)
+}
+
 // absorbStanding is step 2: every slot that stands from absorbed_end on.
 func (s *shardLog) absorbStanding(ctx context.Context, row catalog.ChainRow) (catalog.ChainRow, error) {
-	if _, err := absorb.All(ctx, s.catalog, s.bucket, s.chain, s.caller()); err != nil {
-		return row, s.takeoverError("absorb published slots", err)
+	for limit := usualUnabsorbed + 1; ; limit = absorbsPerPause {
+		_, more, err := absorb.AtMost(ctx, s.catalog, s.bucket, s.chain, s.caller(), limit)
+		if err != nil {
+			return row, s.takeoverError("absorb published slots", err)
+		}
+		if !more {
+			break
+		}
+		if err := s.rollback.pauseOldOwner(ctx); err != nil {
+			return row, err
+		}
 	}
 	row, err := s.catalog.Chain(ctx, s.chain)
 	if err != nil {

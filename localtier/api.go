@@ -22,7 +22,7 @@ type Ack string
 const (
 	AckDefault Ack = ""       // Config.Ack
 	AckLocal   Ack = "local"  // fsynced on this disk
-	AckShared  Ack = "shared" // published and absorbed
+	AckShared  Ack = "shared" // published, and absorbed unless the catalog is unavailable
 	// AckMirrored is fsynced and copied to the catalog, from where a new owner publishes it. If the
 	// catalog has no mirror, or the mirror is overloaded, it waits as AckShared does.
 	AckMirrored Ack = "mirrored"
@@ -172,6 +172,10 @@ type ShardStatus struct {
 	// MirrorAcks counts the AckMirrored appends that needed no early upload, and MirrorFallbacks
 	// those that did. MirrorBytes is the size of the shard's rows in the catalog.
 	MirrorAcks, MirrorFallbacks, MirrorBytes int64
+	// StoredSlots counts the slots that were acknowledged from the bucket, and that the catalog does not have yet.
+	StoredSlots int
+	// OutlastsOutage means that the shard accepts appends until LeaseEnd, even if the catalog is unavailable.
+	OutlastsOutage bool
 	// Stalled describes why pending rows have made no progress towards the bucket for a minute, or
 	// is empty. A disk that hangs is noticed only if Status is called regularly.
 	Stalled string

@@ -243,7 +243,7 @@ func (a *autoShard) clearLocalIfPublished(ctx context.Context) error {
 // beginAppend finds the stream's shard. Unless it fails, endAppend must follow.
 func (w *Writer) beginAppend(ctx context.Context, stream string, ack Ack) (*shardLog, error) {
 	for {
-		s, err := w.route(ctx, stream)
+		s, err := w.routeAppend(ctx, stream, ack)
 		if err != nil {
 			return s, err
 		}

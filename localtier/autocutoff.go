@@ -12,11 +12,11 @@ import (
 )
 
 // noteView records how long this writer can store or forward an append if it loses the catalog now.
-// Only a shard that may hold local rows is safe from a takeover, until its lease ends.
+// A shard that may store slots or hold local rows accepts them until its lease ends.
 func (a *assigner) noteView(v *assign.View) {
 	left := assign.DeadAfter + a.self.Slack
 	for i := range v.Shards {
-		if s := &v.Shards[i]; !s.Published() {
+		if s := &v.Shards[i]; !s.Published() || a.limits.level.reached.Load() {
 			left = max(left, s.Row.LeaseEnd.Sub(v.Now))
 		}
 	}

@@ -16,6 +16,7 @@ import (
 // trust says whether a writer may rely on its claims without asking the catalog.
 type trust struct {
 	heard   leasePeriod                   // from the last heartbeat that was followed by a check of the claims
+	outage  atomic.Bool                   // a check of a claim has found the catalog unavailable since the last renewal
 	quick   atomic.Bool                   // only assign.QuickTrust of that lease counts
 	renewed atomic.Pointer[chan struct{}] // closed by the next renewal; nil before the first
 
@@ -50,6 +51,7 @@ func (t *trust) announce(slack time.Duration) {
 
 func (t *trust) renew(beatAt time.Time) {
 	t.heard.Extend(beatAt)
+	t.outage.Store(false)
 	t.confirmed.Store(t.announced.Load())
 	next := make(chan struct{})
 	if last := t.renewed.Swap(&next); last != nil {
@@ -148,6 +150,32 @@ func (a *assigner) confirm(ctx context.Context, s *shardLog) (_ *shardLog, err e
 	}
 	if err != nil {
 		return nil, fmt.Errorf("confirm the owner of chain %s: %w", s.chain, err)
+	}
+	return s, nil
+}
+
+// claimPatience is how long an append waits for a check of its shard's claim, once per outage.
+const claimPatience = 500 * time.Millisecond
+
+// confirmUnlessOutage is confirm, but assumes that the claim is valid while the catalog is unavailable. The check
+// only spares the appends of a writer that was frozen an unknown outcome.
+func (a *assigner) confirmUnlessOutage(ctx context.Context, s *shardLog) (*shardLog, error) {
+	if a == nil {
+		return s, nil
+	}
+	worthChecking := !a.trust.covers(s.auto) && !a.trust.outage.Load() && !s.storer.stuck()
+	if worthChecking {
+		brief, cancel := context.WithTimeout(ctx, a.delays().ForCatalog(claimPatience)+a.trust.slack())
+		defer cancel()
+		confirmed, err := a.confirm(brief, s)
+		unavailable := err != nil && ctx.Err() == nil && (brief.Err() != nil || catalogFailed(err))
+		if !unavailable {
+			return confirmed, err
+		}
+		a.trust.outage.Store(true)
+	}
+	if errors.Is(s.StoppedBy(), ErrFenced) {
+		return nil, nil
 	}
 	return s, nil
 }

@@ -14,7 +14,7 @@ func (s *shardLog) recordCleanEnd(ctx context.Context) {
 	s.progress.mu.Lock()
 	noSuccessor := s.progress.epoch != nil
 	s.progress.mu.Unlock()
-	if noSuccessor {
+	if noSuccessor || s.ownSlot.missing() {
 		return
 	}
 	err := latency.Within(ctx, s.limits.latency.delays().ForCatalog(marks.Timeout), func(ctx context.Context) error {

@@ -31,7 +31,7 @@ func (w *Writer) Confirm(ctx context.Context, shard segment.Shard, term segment.
 	if err != nil {
 		return false, err
 	}
-	s, err := w.served(ctx, shard)
+	s, err := w.servedToAppend(ctx, shard, raiseAck(ack, AckMirrored))
 	if err != nil {
 		return false, err
 	}
@@ -48,5 +48,8 @@ func (w *Writer) Confirm(ctx context.Context, shard segment.Shard, term segment.
 		return true, s.mirror.Wait(ctx, id, last)
 	}
 	s.sealer.Hurry(id)
-	return current, s.durability.acknowledge(ctx, wal.Offset{Segment: id}, last, AckShared)
+	if !current {
+		return false, s.durability.waitShared(ctx, id)
+	}
+	return true, s.durability.acknowledge(ctx, wal.Offset{Segment: id}, last, AckShared)
 }

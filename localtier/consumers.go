@@ -110,11 +110,23 @@ func (w *Writer) served(ctx context.Context, shard segment.Shard) (*shardLog, er
 	if s, err := w.awaitShard(ctx, shard); s != nil || err != nil {
 		return s, err
 	}
+	return nil, w.notServed(ctx, shard)
+}
+
+// servedToAppend is served for a step of an append; see awaitShardToAppend.
+func (w *Writer) servedToAppend(ctx context.Context, shard segment.Shard, ack Ack) (*shardLog, error) {
+	if s, err := w.awaitShardToAppend(ctx, shard, ack); s != nil || err != nil {
+		return s, err
+	}
+	return nil, w.notServed(ctx, shard)
+}
+
+func (w *Writer) notServed(ctx context.Context, shard segment.Shard) error {
 	if uint32(shard) >= w.opts.Topology.Shards {
-		return nil, fmt.Errorf("%w: shard %d of %d: epoch %d has only shards 0 to %d; if a reshard removed this shard, pull from all current shards, which deliver its unread rows first",
+		return fmt.Errorf("%w: shard %d of %d: epoch %d has only shards 0 to %d; if a reshard removed this shard, pull from all current shards, which deliver its unread rows first",
 			ErrInvalid, shard, w.opts.Topology.Shards, w.opts.Topology.Epoch, w.opts.Topology.Shards-1)
 	}
-	return nil, w.notOwner(ctx, "", shard)
+	return w.notOwner(ctx, "", shard)
 }
 
 func (s *shardLog) noConsumer(name string) error {

@@ -41,6 +41,9 @@
 //	           (uploads.go remembers those that have not ended), verdict.go what a 412
 //	           means, and the absorb; copies.go the copies that a bucket missed;
 //	           finish.go the CHECKPOINT
+//	outage     storer.go uploads and acknowledges while the publisher waits for the catalog, with
+//	           the guards in storercheck.go; placed.go has the slots that both share; storelevel.go
+//	           says when that is allowed; ownslot.go holds back a resumed term until it has a slot
 //	keep       lease.go; hydrate.go brings slots back; housekeep.go unlinks
 //	           what is published, and not held (holds.go); retention.go gives up
 //	read       index.go and frames.go: where rows lie; scan.go and pass.go read a segment
@@ -65,7 +68,7 @@
 //
 // What an acknowledgement means. AckLocal: the row's frame was fsynced on this
 // disk while the lease was good. AckShared: its slot stands in the bucket and was
-// absorbed under the catalog's guards; it survives this process and this disk.
+// absorbed under the catalog's guards, or stored (see storer); it survives this process and this disk.
 // AckMirrored: the frame was fsynced and copied to the catalog, or else as AckShared.
 // Never from memory. An append that ends in an error may still have become
 // durable; one that ends in a refusal (NotOwnerError, BackpressureError, NameError,

@@ -18,7 +18,9 @@ func (s *shardLog) finish(ctx context.Context, seg wal.SealedSegment) error {
 		return err
 	}
 	// Acknowledgements come first: they rest on the catalog, not on CHECKPOINT.
-	s.sealer.Uploaded()
+	if !s.progress.isStored(seg.ID) {
+		s.sealer.Uploaded()
+	}
 	s.absorbedThrough(seg)
 	if s.sealer.Window() <= sealing.ShortWindow && s.checkpoints.postpone(seg.End(), time.Now()) {
 		return nil
@@ -64,7 +66,6 @@ func (s *shardLog) catchUpCheckpoint(ctx context.Context) {
 
 // absorbedThrough takes the segment off the queue and wakes who waits for it.
 func (s *shardLog) absorbedThrough(seg wal.SealedSegment) {
-	s.placed = nil
 	s.receipts.NotePublished(seg.Next)
 	p := &s.progress
 	p.mu.Lock()
@@ -73,7 +74,9 @@ func (s *shardLog) absorbedThrough(seg wal.SealedSegment) {
 		p.sealed = p.sealed[1:]
 		p.sealedBytes.Add(-seg.Bytes)
 	}
+	p.dropPlaced(seg.ID)
 	p.absorbed = max(p.absorbed, seg.ID)
+	p.stored = max(p.stored, seg.ID)
 	s.mirror.ReleaseLocked(seg.ID)
 	p.lastErr, p.lastAbsorbed = nil, s.now()
 	p.broadcast()

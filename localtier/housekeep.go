@@ -26,6 +26,7 @@ func (s *shardLog) housekeepLoop(ctx context.Context) {
 			last = s.now()
 		}
 		s.sealer.BoundFiles()
+		s.ownSlot.retry(ctx)
 		s.acks.Renew(ctx)
 		s.catchUpCheckpoint(ctx)
 		s.partitions.SaveEnds(ctx, partitions.QuietTime)

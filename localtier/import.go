@@ -139,11 +139,11 @@ func (j *importJob) enqueue(ctx context.Context, a *partitions.Append, size int6
 	return err
 }
 
-// wait returns once the queued frames are in the bucket.
+// wait returns once the queued frames are absorbed.
 func (j *importJob) wait(ctx context.Context) error {
 	end, err := j.pipeline.durability.awaitDetached(ctx, j.ticket, j.last)
 	if err != nil {
 		return uncertain(err)
 	}
-	return uncertain(j.pipeline.durability.acknowledge(ctx, end, j.last, AckShared))
+	return uncertain(j.pipeline.durability.waitShared(ctx, end.Segment))
 }

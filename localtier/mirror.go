@@ -43,7 +43,7 @@ func (w *Writer) mirrorLoop(ctx context.Context) {
 // forMirror needs p.mu.
 func (p *progress) forMirror() mirroring.Progress {
 	return mirroring.Progress{
-		NextSeq: p.row.NextSeq, LastTerm: p.row.LastTerm, Absorbed: p.absorbed, Sealed: p.sealed, Stopped: p.stopped != nil, Changed: p.changed,
+		NextSeq: p.row.NextSeq, LastTerm: p.row.LastTerm, Absorbed: p.absorbed, Stored: p.stored, Sealed: p.sealed, Stopped: p.stopped != nil, Changed: p.changed,
 	}
 }
 

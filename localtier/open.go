@@ -86,6 +86,8 @@ type shardLog struct {
 	quarantine   *quarantineJudge
 	stalls       *stalls
 	uploads      *uploadPipeline
+	storer       *storer
+	ownSlot      *ownSlot
 	summaries    *slotSummaries
 	unfinished   *uploadRecords
 	pauses       *streamPauses
@@ -117,9 +119,8 @@ type shardLog struct {
 	checkpoints lazyCheckpoint
 	offered     chan *syncingSegment // capacity 1
 
-	placed  *placed         // the publisher's own
-	silent  bool            // likewise: the bucket did not answer the last slot that was sent
-	syncing *syncingSegment // likewise: the segment being published, if it was offered
+	silent  atomic.Bool     // the bucket did not answer the last slot that was sent
+	syncing *syncingSegment // the publisher's own: the segment being published, if it was offered
 	limits  *limits         // shared by the writer's shards
 
 	end     context.CancelFunc // stops the goroutines below
@@ -139,6 +140,7 @@ type limits struct {
 	rounds  *wal.Rounds
 	mirror  *mirroring.Sender
 	latency *writerLatency
+	level   storeLevel
 
 	heartbeats *lostcommits.Heartbeats // a static writer sends them only with mirroring
 
@@ -155,6 +157,7 @@ func newLimits(o Options) *limits {
 	l := &limits{uploads: newUploadBudget(c.Publishing), seals: sealing.NewBudget(c.PublishRate), fetch: make(chan struct{}, c.Hydrating)}
 	l.heartbeats = lostcommits.NewHeartbeats(o.Catalog, cmp.Or(o.Address, o.Dir), o.Logger)
 	l.mirror = newMirrorSender(o, l.heartbeats)
+	l.level.catalog = o.Catalog
 	if c.SharedWindow <= sealing.ShortWindow {
 		l.uploads.queuedFrom = smallSlot // appends wait for the compression of these
 	}
@@ -205,6 +208,11 @@ func (s *shardLog) closeLog() error {
 
 // own takes the chain and serves it.
 func (s *shardLog) own(ctx context.Context) error {
+	mayStore, err := s.limits.level.check(ctx) // before the term is acquired
+	if err != nil {
+		return errors.Join(s.opening("acquire the chain", err), s.closeLog())
+	}
+	s.storer.allowed.Store(mayStore)
 	if err := s.take(ctx); err != nil {
 		return errors.Join(s.opening("acquire the chain", err), s.closeLog())
 	}
@@ -307,6 +315,11 @@ func (s *shardLog) serve() {
 	for _, loop := range []func(context.Context){s.publishLoop, s.copyLoop, s.renewLoop, s.housekeepLoop, s.sealer.Run} {
 		s.running.Go(func() { loop(ctx) })
 	}
+	s.running.Go(func() {
+		ctx := wakeup.Of(ctx).Start(ctx, "storer")
+		defer s.uploads.abandon(ctx)
+		s.storer.run(ctx)
+	})
 	s.running.Go(func() { s.producers.Run(wakeup.Of(ctx).Start(ctx, "window")) })
 	// Closing ends it first, so that it holds nothing up.
 	s.hydrator.start(ctx)

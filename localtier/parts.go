@@ -59,7 +59,9 @@ func (s *shardLog) assemble(o Options) {
 	s.quarantine = &quarantineJudge{Env: env, rollback: s.rollback, receipts: s.receipts, at: s.at}
 	s.salvage = salvage.NewGuard(env, recent, s.producers, s.partitions)
 	s.stalls = &stalls{Env: env, shard: s, failing: s.progress.failing, segmentAge: s.cfg.WAL.SegmentAge}
-	s.uploads = &uploadPipeline{queue: &s.progress, budget: &shared.uploads, streams: s.index.streamsIn, build: s.build}
+	s.uploads = &uploadPipeline{queue: &s.progress, budget: &shared.uploads, streams: s.index.streamsIn, build: s.build, turn: make(chan struct{}, 1)}
+	s.storer = &storer{Env: env, shard: s, cfg: &s.cfg, progress: &s.progress, sealer: s.sealer, wake: make(chan struct{}, 1)}
+	s.ownSlot = &ownSlot{Env: env, shard: s, progress: &s.progress}
 	s.summaries = &slotSummaries{Env: env, shard: s}
 	s.unfinished = &uploadRecords{env}
 	s.visible = &visibility{progress: &s.progress, mirror: s.mirror, index: &s.index, localMark: s.localMark, unreadable: s.unreadableNow}

@@ -209,14 +209,20 @@ func (b *batchPlacer) hasLocally(at segment.Pos) bool {
 
 // repeatedBatch acknowledges the retry of a stored batch.
 func (b *batchPlacer) repeatedBatch(q *request, found partitions.StoredBatch) placement {
-	p, ack := b.pipeline, q.Ack
+	p, ack, transactional := b.pipeline, q.Ack, q.partition.Transactional()
 	p.retries.repeated(q, Result{})
 	first, last := found.At.Seq, found.At.Seq+segment.Seq(len(q.rows))-1
 	return placement{offset: found.Offset, time: found.Time, repeated: true, wait: func(ctx context.Context) error {
 		if found.At.Epoch != p.Chain.Epoch || found.Offset < 0 { // only published rows can be deleted
 			return nil
 		}
-		return uncertain(p.durability.acknowledgeStored(ctx, wal.Offset{}, first, last, ack))
+		if err := p.durability.acknowledgeStored(ctx, wal.Offset{}, first, last, ack); err != nil {
+			return uncertain(err)
+		}
+		if !transactional {
+			return nil
+		}
+		return uncertain(p.durability.awaitCatalog(ctx, p.durability.segmentOf(first, last), last))
 	}}
 }
 
@@ -254,7 +260,7 @@ func (b *batchPlacer) enqueue(ctx context.Context, q *request) (placement, error
 	follows := burst != nil && ack == AckShared && p.sealer.Window() <= sealing.ShortWindow && p.sealer.RepeatsBurst(burst)
 	batch := queuedBatch{
 		ticket: queued.ticket, last: queued.last, severalFrames: queued.count() > 1, refused: refused,
-		ack: ack, client: client, burst: burst, follows: follows,
+		ack: ack, client: client, burst: burst, follows: follows, transactional: q.partition.Transactional(),
 	}
 	at := placement{offset: q.partition.Offset, time: q.partition.Time(), wait: func(ctx context.Context) error { return b.await(ctx, batch) }}
 	if follows {
@@ -274,6 +280,8 @@ type queuedBatch struct {
 	client  string
 	burst   <-chan struct{} // see topic.Batch
 	follows bool            // an earlier batch of the burst requests the upload
+
+	transactional bool // a commit relies on the catalog having its rows
 }
 
 // await waits for the fsync, and then for the acknowledgement.
@@ -291,7 +299,13 @@ func (b *batchPlacer) await(ctx context.Context, batch queuedBatch) error {
 	if err := cmp.Or(err, batch.refused); err != nil {
 		return uncertain(err)
 	}
-	return uncertain(p.acknowledge(ctx, end, batch.last, batch.ack))
+	if err := p.acknowledge(ctx, end, batch.last, batch.ack); err != nil {
+		return uncertain(err)
+	}
+	if !batch.transactional {
+		return nil
+	}
+	return uncertain(p.durability.awaitCatalog(ctx, end.Segment, batch.last))
 }
 
 func uncertain(err error) error {

@@ -23,19 +23,11 @@ var errAgain = errors.New("the position moved")
 // errProbe means that the bucket is still down, so no slot was built.
 var errProbe = errors.New("the bucket is still unreachable")
 
-// placed remembers the slot that stands while its absorb is being tried again, so
-// that a catalog outage does not upload it anew each time.
-type placed struct {
-	id       segment.ID // position
-	uuid     segment.UUID
-	standing absorb.Standing
-}
-
 // publishLoop publishes sealed segments strictly in order: slot n+1 is not completed
-// before slot n is absorbed. Failures are tried again with back-off; segments queue
+// before slot n is absorbed or stored (see storer). Failures are tried again with back-off; segments queue
 // locally meanwhile, and backpressure bounds them.
 func (s *shardLog) publishLoop(ctx context.Context) {
-	defer s.uploads.cancelEarly()
+	defer s.uploads.abandon(ctx)
 	var logged time.Time
 	doubt := true // the chain row is to be read again before anything is sent
 	for tries := 0; ; {
@@ -67,7 +59,7 @@ func (s *shardLog) publishLoop(ctx context.Context) {
 			s.StopAndRecord(ctx, err)
 			return
 		case errors.Is(err, errAgain):
-			s.uploads.cancelEarly()
+			s.uploads.abandon(ctx)
 			continue
 		}
 		// Retries can be a second apart on every shard, so not all of them are logged.
@@ -77,7 +69,7 @@ func (s *shardLog) publishLoop(ctx context.Context) {
 		} else {
 			s.record(doing, err)
 		}
-		s.uploads.cancelEarly()
+		s.uploads.abandon(ctx)
 		if !pause(ctx, s.retryDelay(seg, tries, err)) {
 			return
 		}
@@ -112,7 +104,7 @@ func (s *shardLog) ready() error {
 // the end is noticed soon, unless each attempt has to build a large slot.
 func (s *shardLog) retryDelay(seg wal.SealedSegment, tries int, err error) time.Duration {
 	cfg := s.cfg
-	if errors.Is(err, errProbe) || isUnchecked(err) || errors.Is(err, catalog.ErrUnavailable) || s.silent && seg.Bytes <= smallSlot {
+	if errors.Is(err, errProbe) || isUnchecked(err) || catalogFailed(err) || s.silent.Load() && seg.Bytes <= smallSlot {
 		cfg.MaxBackoff = cfg.outageBackoff
 	}
 	return backoff(cfg, tries, err)
@@ -178,7 +170,7 @@ func (s *shardLog) nextSealed(ctx context.Context, early bool) (wal.SealedSegmen
 // be run again after any error and any crash.
 func (s *shardLog) publish(ctx context.Context, seg wal.SealedSegment, doubt bool) error {
 	if doubt {
-		if err := s.lookAgain(ctx); err != nil {
+		if err := s.resolveDoubt(ctx, seg.ID); err != nil {
 			return err
 		}
 	}
@@ -189,9 +181,9 @@ func (s *shardLog) publish(ctx context.Context, seg wal.SealedSegment, doubt boo
 		return err
 	}
 	row := s.ChainRow()
-	if row.LastUUID == seg.UUID && row.NextSeq == seg.Next { // a cloned disk can end the same segment elsewhere
+	if s.progress.rowEndsInQueue() {
 		// Absorbed already: by an attempt whose answer was lost, or by another who may.
-		return s.finish(ctx, seg)
+		return s.storer.during(seg.ID, func() error { return s.finish(ctx, seg) })
 	}
 	if row.LastUUID == seg.UUID {
 		// A stalled taker published its mirrored rows. The rest must be quarantined.
@@ -201,17 +193,32 @@ func (s *shardLog) publish(ctx context.Context, seg wal.SealedSegment, doubt boo
 		return s.halted("publish", fmt.Errorf("segment %d follows %s at seq %d, the chain is at %s and seq %d",
 			seg.ID, seg.Prev, seg.Base, row.LastUUID, row.NextSeq))
 	}
-	began := time.Now()
 	standing, err := s.standing(ctx, seg, row.AbsorbedEnd)
 	if err != nil {
 		return err
 	}
-	s.limits.latency.noteUpload(began)
-	tctx, done := s.traced(ctx, Traced{Step: TraceAbsorb, Segment: seg.ID, Position: row.AbsorbedEnd})
-	err = s.absorbChecked(tctx, standing)
+	return s.storer.during(seg.ID, func() error { return s.absorbAndFinish(ctx, seg, standing) })
+}
+
+// resolveDoubt is lookAgain before an attempt to publish. The storer may start meanwhile, unless uploads must wait for the catalog.
+func (s *shardLog) resolveDoubt(ctx context.Context, id segment.ID) error {
+	if s.unchecked || s.rollback.unconfirmed.Load() {
+		return s.lookAgain(ctx)
+	}
+	return s.storer.during(id, func() error { return s.lookAgain(ctx) })
+}
+
+func (s *shardLog) absorbAndFinish(ctx context.Context, seg wal.SealedSegment, standing absorb.Standing) error {
+	began := time.Now()
+	tctx, done := s.traced(ctx, Traced{Step: TraceAbsorb, Segment: seg.ID, Position: standing.Footer.Slot.ID})
+	err := s.absorbChecked(tctx, standing)
 	done(err)
 	if err != nil {
 		return err
+	}
+	s.storer.noteAbsorbed(time.Since(began))
+	if !s.progress.isStored(seg.ID) { // otherwise the storer has counted them
+		s.sealer.CountRefs(standing, s.ChainRow().TransitBytes)
 	}
 	return s.finish(ctx, seg)
 }
@@ -242,19 +249,13 @@ func (s *shardLog) lookAgain(ctx context.Context) error {
 
 // standing makes sure that the segment's slot stands at the position.
 func (s *shardLog) standing(ctx context.Context, seg wal.SealedSegment, at segment.ID) (absorb.Standing, error) {
-	if p := s.placed; p != nil && p.id == at && p.uuid == seg.UUID {
-		return p.standing, nil
+	if s.progress.isStored(seg.ID) && s.progress.placedAt(seg.ID, at) == nil {
+		return absorb.Standing{}, s.halted("publish", fmt.Errorf("segment %d was acknowledged from a slot that was then found corrupt in the bucket", seg.ID))
 	}
-	if err := s.answers(ctx, at); err != nil {
-		return absorb.Standing{}, err
-	}
-	tctx, done := s.traced(ctx, Traced{Step: TracePlace, Segment: seg.ID, Position: at})
-	standing, err := s.uploads.upload(tctx, seg, at, s.syncing)
-	done(err)
-	s.silent = errors.Is(err, objstore.ErrUnavailable) || errors.Is(err, objstore.ErrAmbiguous)
+	var standing absorb.Standing
+	slot, err := s.placeOnce(ctx, seg, at, s.syncing)
 	if err == nil {
-		s.placed = &placed{id: at, uuid: seg.UUID, standing: standing}
-		return standing, s.at(StepPlaced)
+		standing, err = s.withFooter(ctx, seg, slot)
 	}
 	var taken *occupiedError
 	switch {
@@ -271,7 +272,7 @@ func (s *shardLog) standing(ctx context.Context, seg wal.SealedSegment, at segme
 // most of what a writer does. What it says of the slot is of no account: build sends it, and
 // that tells whose stands. Only silence counts, for a HEAD may be refused where a PUT is not.
 func (s *shardLog) answers(ctx context.Context, at segment.ID) error {
-	if !s.silent {
+	if !s.silent.Load() {
 		return nil
 	}
 	_, err := s.bucket.Set.First().Head(ctx, segment.SlotKey(s.chain, at))

@@ -55,12 +55,18 @@ func (s *shardLog) leaseRefusalAt(now time.Time) error {
 
 // confirmOwner returns a *NotOwnerError if the chain was taken over without this writer noticing.
 func (s *shardLog) confirmOwner(ctx context.Context, stream string) error {
+	if err := s.ownSlot.await(ctx); err != nil {
+		return err
+	}
 	row, err := s.catalog.Chain(ctx, s.chain)
 	if err != nil {
 		return fmt.Errorf("read the chain row: %w", err)
 	}
 	if row.Term > s.term {
 		return &NotOwnerError{Stream: stream, Shard: s.chain.Shard, Owner: row.Address}
+	}
+	if s.ownSlot.missing() { // it has stopped before its first slot
+		return s.StoppedBy()
 	}
 	return nil
 }

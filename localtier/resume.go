@@ -163,11 +163,18 @@ func (s *shardLog) goOn(ctx context.Context, row catalog.ChainRow, absorbed segm
 		written = absorbed + 1
 	}
 	s.carried.resumeUnpublished(row.Consumers, written)
-	if !st.Open && !consumersOmitted {
+	needsOwnSlot, err := s.limits.level.check(ctx) // after the term was acquired
+	if err != nil {
+		return err
+	}
+	s.ownSlot.needed.Store(needsOwnSlot)
+	publish := consumersOmitted || needsOwnSlot
+	if !st.Open && !publish {
 		return nil // the next append opens a segment, of this term
 	}
-	err := s.startTerm(ctx, st, consumersOmitted)
+	err = s.startTerm(ctx, st, publish)
 	if errors.Is(err, wal.ErrFull) && s.wal.Err() == nil {
+		s.ownSlot.unsealed.Store(needsOwnSlot)
 		// Publishing needs no new segment. The first append that fits opens one.
 		s.log.Warn("the disk is full; publishing existing rows, and rejecting appends until space is freed", "chain", s.chain.String(), "error", err)
 		if st.Frames > 1 {

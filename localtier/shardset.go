@@ -28,13 +28,38 @@ func (w *Writer) shard(n segment.Shard) *shardLog {
 	return w.shards[n]
 }
 
-// awaitShard is shard, but first waits for the outcome of a handover in progress.
+// awaitShard returns a shard once it is known to have every acknowledged row, or nil if the writer does not hold it.
 func (w *Writer) awaitShard(ctx context.Context, n segment.Shard) (*shardLog, error) {
+	s, err := w.awaitHandover(ctx, n)
+	if s == nil {
+		return nil, err
+	}
+	if err := s.ownSlot.await(ctx); err != nil {
+		return nil, err
+	}
+	return w.auto.confirm(ctx, s)
+}
+
+// awaitShardToAppend is awaitShard for an append, which may get a shard that another writer has taken over.
+// The mirror's gate or the fence then keeps it from being acknowledged. A final refusal needs confirmOwner.
+func (w *Writer) awaitShardToAppend(ctx context.Context, n segment.Shard, ack Ack) (*shardLog, error) {
+	s, err := w.awaitHandover(ctx, n)
+	if s == nil {
+		return nil, err
+	}
+	if ack.needsOnlyDisk() || !s.storer.allowed.Load() {
+		return w.auto.confirm(ctx, s)
+	}
+	return w.auto.confirmUnlessOutage(ctx, s)
+}
+
+// awaitHandover is shard, but first waits for the outcome of a handover in progress.
+func (w *Writer) awaitHandover(ctx context.Context, n segment.Shard) (*shardLog, error) {
 	for {
 		s := w.shard(n)
 		ended := s.handover()
 		if ended == nil {
-			return w.auto.confirm(ctx, s)
+			return s, nil
 		}
 		select {
 		case <-ended:

@@ -16,7 +16,7 @@ func (s *shardLog) QueueChanged() <-chan struct{} {
 	p := &s.progress
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.sealed) == 0 {
+	if len(p.unstored()) == 0 {
 		return nil
 	}
 	return p.changed
@@ -35,6 +35,10 @@ func (s *shardLog) SegmentOf(row segment.Seq) segment.ID {
 
 func (s *shardLog) WaitShared(ctx context.Context, id segment.ID) error {
 	return s.durability.waitShared(ctx, id)
+}
+
+func (s *shardLog) WaitStored(ctx context.Context, id segment.ID) error {
+	return s.durability.waitStored(ctx, id)
 }
 
 func (s *shardLog) DurableSpan() (first, next segment.Seq) {

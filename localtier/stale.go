@@ -45,6 +45,14 @@ func (g *rollbackGuard) confirm(ctx context.Context, row catalog.ChainRow) error
 	return err
 }
 
+// pauseOldOwner advances the witness, so that an owner that is storing slots pauses; see successorWatch.
+func (g *rollbackGuard) pauseOldOwner(ctx context.Context) error {
+	if !g.Catalog.Server().Separate() {
+		return nil
+	}
+	return g.Witness.Advance(ctx)
+}
+
 // stillHas fails if the chain has moved backwards since the row was read.
 // It returns the current row.
 func (g *rollbackGuard) stillHas(ctx context.Context, row catalog.ChainRow) (catalog.ChainRow, error) {
@@ -217,18 +225,23 @@ func (o Options) blameCatalog(ctx context.Context, err error) error {
 	return err
 }
 
-// replayLost spares readers the wait for an idle shard's next lease renewal.
+// replayLost spares readers the wait for an idle shard's next lease renewal. After an upgrade, it also lets shards store slots.
 func (w *Writer) replayLost(ctx context.Context) {
+	mayStore, _ := w.limits.level.check(ctx) // the next poll retries
 	rows, err := w.opts.Catalog.Chains(ctx)
 	if err != nil {
 		return // the lease renewal reports an outage
 	}
-	ends := make(map[segment.Chain]segment.ID, len(rows))
+	byChain := make(map[segment.Chain]catalog.ChainRow, len(rows))
 	for i := range rows {
-		ends[rows[i].Chain] = rows[i].AbsorbedEnd
+		byChain[rows[i].Chain] = rows[i]
 	}
 	_ = w.each(func(s *shardLog) error { // other failures are retried by the next poll
-		if err := s.StoppedBy(); err != nil || ends[s.chain] >= s.ChainRow().AbsorbedEnd {
+		row := byChain[s.chain]
+		if mayStore && row.Term == s.term {
+			s.storer.allowed.Store(true)
+		}
+		if err := s.StoppedBy(); err != nil || row.AbsorbedEnd >= s.ChainRow().AbsorbedEnd {
 			return err
 		}
 		err := s.lookAgain(ctx)

@@ -93,10 +93,11 @@ func (l topicLog) Acknowledges(shard segment.Shard) bool {
 func (p *progress) uploadOverdue() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.sealed) == 0 {
+	queue := p.unstored()
+	if len(queue) == 0 {
 		return false
 	}
-	return min(time.Since(p.sealed[0].SealedAt), time.Since(p.lastAbsorbed)) >= slowUpload
+	return min(time.Since(queue[0].SealedAt), time.Since(p.lastAbsorbed)) >= slowUpload
 }
 
 func (s *stalls) writeStalled() string {

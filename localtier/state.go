@@ -34,6 +34,12 @@ type progress struct {
 	lastAbsorbed time.Time
 
 	hiddenThrough segment.Seq // see hideBefore
+
+	placed      map[segment.ID]*placed // by local segment
+	stored      segment.ID             // the last local segment that is stored or absorbed; see storer
+	storedNext  segment.Seq            // after the last stored row
+	storedBytes int64                  // of the stored slots that are not absorbed
+	keptChunks  int                    // in their footers
 }
 
 // broadcast wakes all who wait; mu is held. Appends look at over alone: they hear of a
@@ -72,7 +78,7 @@ func (s *shardLog) begin(row catalog.ChainRow, absorbed segment.ID, local []wal.
 	s.snapshots.raise(row.Condemned)
 	s.conditions.Begin(row.NextSeq)
 	early := p.sealed // sealed by age since the log was opened; maybe not in local
-	p.row, p.absorbed, p.sealed = row, absorbed, nil
+	p.row, p.absorbed, p.stored, p.sealed = row, absorbed, absorbed, nil
 	p.sealedBytes.Store(0)
 	for _, seg := range local {
 		p.addSealed(seg)

@@ -50,6 +50,8 @@ func (s *slotSummaries) registeredSummary(ctx context.Context, id segment.ID, uu
 	if id == 0 {
 		return ""
 	}
+	ctx, cancel := context.WithTimeout(ctx, s.Delays().ForCatalog(absorbPatience)) // uploads continue during an outage
+	defer cancel()
 	slots, err := s.Catalog.Slots(ctx, s.Chain, id, 1)
 	if err != nil || len(slots) == 0 || slots[0].UUID != uuid || slots[0].First == slots[0].Next {
 		return ""

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/google/uuid"
@@ -183,7 +182,7 @@ func advise(refusal *ShardError, next advice.Term) error {
 
 // look reads the chain's row and compares it with the bucket (03 §0).
 func (s *shardLog) look(ctx context.Context) (catalog.ChainRow, error) {
-	tail, err := witness.CheckChain(ctx, s.catalog, s.bucket.Set.First(), s.chain, math.MaxInt)
+	tail, err := witness.CheckChain(ctx, s.catalog, s.bucket.Set.First(), s.chain)
 	s.unregistered = tail.Unregistered
 	if err == nil {
 		witness.Report(s.catalog, tail)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -63,7 +62,7 @@ func (s *shardLog) checkResumed(ctx context.Context) error {
 	if err := s.witness.Check(ctx); err != nil {
 		return err
 	}
-	if _, err := witness.CheckChain(ctx, s.catalog, s.bucket.Set.First(), s.chain, math.MaxInt); err != nil {
+	if _, err := witness.CheckChain(ctx, s.catalog, s.bucket.Set.First(), s.chain); err != nil {
 		return err
 	}
 	s.unfinished.abortLeftovers(ctx)

@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sync/semaphore"
 
@@ -132,7 +133,8 @@ type sealedQueue interface {
 func (p *progress) firstSealed(n int) []wal.SealedSegment {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.Clone(p.sealed[:min(len(p.sealed), n)])
+	queue := p.unstored()
+	return slices.Clone(queue[:min(len(queue), n)])
 }
 
 func (p *progress) nextChange() <-chan struct{} {
@@ -141,20 +143,42 @@ func (p *progress) nextChange() <-chan struct{} {
 	return p.changed
 }
 
-// uploadPipeline overlaps the uploads of a shard's segments. It has no lock, because only the publisher calls it.
+// uploadPipeline overlaps the uploads of a shard's segments. The caller of upload must hold its lock.
 type uploadPipeline struct {
 	queue   sealedQueue
 	budget  *uploadBudget
 	streams func(segment.ID) int // of a segment; 0 if that is not known
 	build   func(ctx context.Context, seg wal.SealedSegment, at segment.ID, turn uploadTurn) (absorb.Standing, error)
 
+	turn    chan struct{}               // the lock; capacity 1
 	early   []*earlyUpload              // in order
 	sending [maxSending]<-chan struct{} // of the latest uploads; closed once their parts are sent
-	failing bool                        // the last attempt failed, so nothing is uploaded ahead
+	failing atomic.Bool                 // the last attempt failed, so nothing is uploaded ahead
 }
 
 // published records the result of an attempt to publish.
-func (p *uploadPipeline) published(err error) { p.failing = err != nil && !errors.Is(err, errProbe) }
+func (p *uploadPipeline) published(err error) {
+	p.failing.Store(err != nil && !errors.Is(err, errProbe))
+}
+
+// lock ignores the end of ctx, which also ends the upload of the lock's holder.
+func (p *uploadPipeline) lock(ctx context.Context) {
+	select {
+	case p.turn <- struct{}{}:
+	default:
+		p.turn <- struct{}{}
+		wakeup.Yield(ctx)
+	}
+}
+
+func (p *uploadPipeline) unlock() { <-p.turn }
+
+// abandon is cancelEarly for a caller without the lock.
+func (p *uploadPipeline) abandon(ctx context.Context) {
+	p.lock(ctx)
+	defer p.unlock()
+	p.cancelEarly()
+}
 
 // nextTurn queues an upload behind the one that started maxSending uploads earlier.
 func (p *uploadPipeline) nextTurn(complete <-chan struct{}) uploadTurn {
@@ -179,7 +203,7 @@ func awaitClosed(ctx context.Context, c <-chan struct{}) error {
 }
 
 // earlyUpload is a slot whose parts are sent while earlier slots are being published. The
-// request that makes it visible waits until all of those are absorbed.
+// request that makes it visible waits until all of those are absorbed or stored.
 type earlyUpload struct {
 	uuid    segment.UUID
 	at      segment.ID
@@ -242,7 +266,7 @@ func (p *uploadPipeline) uploadAheadUntil(ctx context.Context, at segment.ID, do
 // uploadAhead starts the large segments that follow the one at position at, using only
 // budget that no other shard is waiting for.
 func (p *uploadPipeline) uploadAhead(ctx context.Context, at segment.ID) {
-	if p.failing {
+	if p.failing.Load() {
 		return
 	}
 	queued := p.queue.firstSealed(1 + maxAhead)

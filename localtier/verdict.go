@@ -57,6 +57,7 @@ func (s *shardLog) judge(ctx context.Context, seg wal.SealedSegment, at segment.
 
 // void absorbs what cannot be absorbed, as the chain's present owner.
 func (s *shardLog) void(ctx context.Context, f *absorb.Finding) error {
+	s.storer.rest()
 	s.rollback.confirmLater() // only the catalog records a void
 	done, err := absorb.Void(ctx, s.catalog, s.bucket, f, s.caller())
 	if err != nil {
@@ -74,7 +75,6 @@ func (s *shardLog) absorbMine(ctx context.Context, standing absorb.Standing) err
 		return s.absorbError(err)
 	}
 	s.chainMoved(done.Chain)
-	s.sealer.CountRefs(standing, &done.Chain)
 	return s.at(StepAbsorbed)
 }
 

@@ -13,7 +13,7 @@ import (
 // visibility decides which of a shard's rows clients may read. It is safe for concurrent use.
 //
 // A row is visible once it is as durable as its acknowledgement requires. That is when it is
-// published or mirrored, except that a local row only needs this disk. The visible rows are a prefix
+// published, stored or mirrored, except that a local row only needs this disk. The visible rows are a prefix
 // of the shard, so a local row also reveals those before it. Kafka's fetches make no such exception.
 //
 // The writer's own checks, such as those of retries and deletes, use all durable rows.
@@ -25,11 +25,11 @@ type visibility struct {
 	unreadable func() error // why the shard serves no rows, or nil
 }
 
-// sharedNext returns the seq after the published and mirrored rows.
+// sharedNext returns the seq after the published, stored and mirrored rows.
 func (v *visibility) sharedNext() segment.Seq {
 	v.progress.mu.Lock()
 	defer v.progress.mu.Unlock()
-	return max(v.progress.row.NextSeq, v.mirror.NextLocked(), 1)
+	return max(v.progress.row.NextSeq, v.progress.storedNext, v.mirror.NextLocked(), 1)
 }
 
 // next returns the seq after the last row that a reader may get from this disk.

@@ -191,6 +191,18 @@ func (w *Writer) route(ctx context.Context, stream string) (*shardLog, error) {
 	return nil, w.notOwner(ctx, stream, shard)
 }
 
+// routeAppend is route for an append; see awaitShardToAppend.
+func (w *Writer) routeAppend(ctx context.Context, stream string, ack Ack) (*shardLog, error) {
+	if err := segment.CheckStream(stream); err != nil {
+		return nil, err
+	}
+	shard := segment.ShardOf(stream, w.opts.Topology.Shards)
+	if s, err := w.awaitShardToAppend(ctx, shard, ack); s != nil || err != nil {
+		return s, err
+	}
+	return nil, w.notOwner(ctx, stream, shard)
+}
+
 // notOwner is whose a shard is that is not served here. If the catalog does not answer, the
 // owner stays unknown, and the message says so.
 func (w *Writer) notOwner(ctx context.Context, stream string, shard segment.Shard) error {
@@ -224,7 +236,7 @@ func (w *Writer) Flush(ctx context.Context) error {
 		}
 		if err != nil && s.handover() != nil {
 			// A handover removes the shard only after publishing its rows.
-			if now, waitErr := w.awaitShard(ctx, s.chain.Shard); waitErr == nil && now != s {
+			if now, waitErr := w.awaitHandover(ctx, s.chain.Shard); waitErr == nil && now != s {
 				return nil
 			}
 		}

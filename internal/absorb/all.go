@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/objstore"
@@ -24,33 +25,45 @@ type Report struct {
 //
 // *HigherTermError stops it; catalog.ErrFenced says that who is the owner no more.
 func All(ctx context.Context, cat Catalog, b Bucket, c segment.Chain, who Caller) (Report, error) {
-	var done Report
-	for {
+	done, _, err := AtMost(ctx, cat, b, c, who, math.MaxInt)
+	return done, err
+}
+
+// AtMost is All, but stops after limit positions. more reports whether it stopped for that reason.
+func AtMost(ctx context.Context, cat Catalog, b Bucket, c segment.Chain, who Caller, limit int) (done Report, more bool, _ error) {
+	footers := readAhead{bucket: b, chain: c}
+	for range limit {
 		row, err := cat.Chain(ctx, c)
 		if err != nil {
-			return done, fmt.Errorf("read chain %s: %w", c, err)
+			return done, false, fmt.Errorf("read chain %s: %w", c, err)
 		}
 		if err := stillMine(row, who); err != nil {
-			return done, err
+			return done, false, err
 		}
 		if row.Closed {
-			return done, nil
+			return done, false, nil
 		}
-		more, err := next(ctx, cat, b, row, who, &done)
+		more, err := next(ctx, cat, &footers, row, who, &done)
 		if err != nil || !more {
-			return done, err
+			return done, false, err
 		}
 	}
+	return done, true, nil
 }
 
 // next absorbs or voids what stands at absorbed_end. more is false if nothing does.
-func next(ctx context.Context, cat Catalog, b Bucket, row catalog.ChainRow, who Caller, done *Report) (more bool, err error) {
+func next(ctx context.Context, cat Catalog, footers *readAhead, row catalog.ChainRow, who Caller, done *Report) (more bool, err error) {
+	b := footers.bucket
 	if who == (Caller{}) {
 		if leave, err := overtakenFence(ctx, b, &row); leave || err != nil {
 			return false, err
 		}
 	}
-	got, err := Slot(ctx, cat, b, row.Chain, row.AbsorbedEnd, who)
+	var got catalog.Absorbed
+	standing, err := footers.read(ctx, row.AbsorbedEnd)
+	if err == nil {
+		got, err = Commit(ctx, cat, b, standing, who)
+	}
 	var found *Finding
 	switch {
 	case err == nil:

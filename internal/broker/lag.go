@@ -91,7 +91,7 @@ func (e *epoch) markLocalRowsElsewhere(ctx context.Context, streams map[string]*
 	for name, s := range streams {
 		chain := e.ChainOf(name)
 		if _, known := complete[chain]; !known {
-			complete[chain] = e.rows.NeedsNoOwner(e.rows.ChainOrigin(ctx, chain))
+			complete[chain] = e.rows.NeedsNoOwner(e.rows.RecordedOrigin(ctx, chain))
 		}
 		// Groups do not fetch local rows.
 		s.Tail.Failed = s.Tail.Failed || !complete[chain] && !chainread.MayBePartition(name)

@@ -83,7 +83,7 @@ func (p *peers) recentOwner(ctx context.Context, c segment.Chain) string {
 // spares reports whether Options.SpareOwners keeps requests from a chain's owner now.
 func (p *peers) spares(ctx context.Context, c segment.Chain) bool {
 	rows := p.broker.rows
-	return p.broker.opts.SpareOwners && rows.NeedsNoOwner(rows.ChainOrigin(ctx, c))
+	return p.broker.opts.SpareOwners && rows.NeedsNoOwner(rows.RecordedOrigin(ctx, c))
 }
 
 // awaitLookup waits for a lookup that began after the call.

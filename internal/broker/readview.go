@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/internal/chainread"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -30,6 +31,9 @@ func (b *Broker) newRowReader() *chainread.Reader {
 		Newest:    func() chainread.View { return *b.current.Load().localView() },
 		ShardsIn:  func(ctx context.Context, e segment.Epoch) (uint32, error) { return b.current.Load().shardsIn(ctx, e) },
 		HoldLimit: b.HoldLimit, Poll: b.opts.FollowPoll, Delays: b.Delays, DeletedWithin: b.deletedWithin, MayLag: b.role == RoleCommand,
+	}
+	if b.catalog != nil {
+		r.Ends = witness.MonitorOf(b.catalog, b.parts.Classes)
 	}
 	r.Share(b.opts.heap())
 	return r

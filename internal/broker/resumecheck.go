@@ -45,6 +45,6 @@ func (s *Session) knowsEndFor(ctx context.Context, c segment.Chain, token *segme
 	if s.role != RoleCommand {
 		return false
 	}
-	origin := s.rows.ChainOrigin(ctx, c) // as in endsBefore, a failure leaves the end unknown
+	origin := s.rows.RecordedOrigin(ctx, c) // as in endsBefore, a failure leaves the end unknown
 	return !origin.Indexed
 }

@@ -9,7 +9,8 @@
 //     rest (owner.go).
 //  2. Without an owner to read from, or after it has failed, read the bucket and the mirror.
 //  3. Check. The read ends if the [Origin], which was looked up before those rows, shows that no
-//     other row was acknowledged. Otherwise it waits for a shard that is moving, or fails with an
+//     other row was acknowledged. That includes a probe for slots that an owner stored during a
+//     catalog outage (confirmend.go). Otherwise it waits for a shard that is moving, or fails with an
 //     [IncompleteError]. A [Cursor] (cursor*.go) or a [Follow] (follow*.go) waits for new rows instead.
 //
 // Only the way to find rows in the bucket and on the disk depends on the selection. A stream has

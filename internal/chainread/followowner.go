@@ -240,7 +240,7 @@ func (f *following) nextRelayed(up Upstream) (Row, error) {
 // FollowOrigin returns where a follow that begins now expects its new rows from.
 func (v *View) FollowOrigin(ctx context.Context, of Selection) Origin {
 	c := v.NewestChain(of)
-	origin := v.ChainOrigin(ctx, c)
+	origin := v.RecordedOrigin(ctx, c)
 	if origin.Term != 0 || v.recentOwner(ctx, c) == "" {
 		return origin
 	}

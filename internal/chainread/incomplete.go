@@ -27,7 +27,7 @@ func (r *Reader) UnlessIncomplete(origin Origin, limit int, rows iter.Seq2[Row, 
 			}
 		}
 		if !heldBack() {
-			yield(Row{}, cmp.Or(origin.Err, fmt.Errorf("%w: the writer of shard %d cannot be asked, so the cursor may not have reached the end; retry, or see strandline status",
+			yield(Row{}, cmp.Or(origin.Err, origin.Unconfirmed, fmt.Errorf("%w: the writer of shard %d cannot be asked, so the cursor may not have reached the end; retry, or see strandline status",
 				ErrUnpublished, origin.Chain.Shard)))
 		}
 	}

@@ -34,6 +34,8 @@ type Origin struct {
 
 	// Err is why the catalog did not show whether there are local rows.
 	Err error
+	// Unconfirmed is why the bucket may have acknowledged rows that the catalog lacks; see Reader.ConfirmEnd.
+	Unconfirmed error
 }
 
 // Complete reports whether a read includes every row that was acknowledged before it began.
@@ -58,16 +60,30 @@ func (v *View) StreamOrigin(ctx context.Context, stream string) Origin {
 
 // ChainOrigin is StreamOrigin for a chain.
 func (r *Reader) ChainOrigin(ctx context.Context, c segment.Chain) Origin {
-	o, _ := r.chainOrigin(ctx, c, segment.Pos{})
+	o, _ := r.chainOrigin(ctx, c, "", segment.Pos{})
+	return o
+}
+
+// RecordedOrigin is ChainOrigin without a request to the bucket. It suits a follow, a header or an estimate, but
+// does not show that a read is complete.
+func (r *Reader) RecordedOrigin(ctx context.Context, c segment.Chain) Origin {
+	o, _ := r.recordedOrigin(ctx, c)
 	return o
 }
 
 // locate returns the origin of a query's rows.
 func (v *View) locate(ctx context.Context, q *Query) Origin {
+	if q.Published { // it promises no newer rows
+		c := q.Chain
+		if q.Stream != "" {
+			c = v.ChainOf(q.Stream)
+		}
+		return v.RecordedOrigin(ctx, c)
+	}
 	if q.Stream != "" {
 		return v.streamOrigin(ctx, q.Stream, q.To)
 	}
-	o, _ := v.chainOrigin(ctx, q.Chain, q.To)
+	o, _ := v.chainOrigin(ctx, q.Chain, "", q.To)
 	return o
 }
 
@@ -94,7 +110,7 @@ func (v *View) ServedElsewhere(ctx context.Context, stream string) error {
 // streamOrigin looks beyond the session's epoch if that has no writer: during a reshard, and until
 // this process notices one, the stream's unpublished rows are in another.
 func (v *View) streamOrigin(ctx context.Context, stream string, to segment.Pos) Origin {
-	o, active := v.chainOrigin(ctx, v.ChainOf(stream), to)
+	o, active := v.chainOrigin(ctx, v.ChainOf(stream), stream, to)
 	if active || !o.Published {
 		return o
 	}
@@ -102,7 +118,7 @@ func (v *View) streamOrigin(ctx context.Context, stream string, to segment.Pos) 
 	o.Published, o.Err = err == nil, err
 	for i := range tops {
 		if t := &tops[i]; t.Epoch != v.Epoch && t.State != catalog.TopologyClosed {
-			other, _ := v.chainOrigin(ctx, segment.Chain{Epoch: t.Epoch, Shard: segment.ShardOf(stream, t.Shards)}, to)
+			other, _ := v.chainOrigin(ctx, segment.Chain{Epoch: t.Epoch, Shard: segment.ShardOf(stream, t.Shards)}, stream, to)
 			if !other.Published {
 				other.Term = 0 // this session cannot read the log of another epoch
 				return other
@@ -112,24 +128,52 @@ func (v *View) streamOrigin(ctx context.Context, stream string, to segment.Pos) 
 	return o
 }
 
-// chainOrigin returns the origin of a chain's rows up to a position; zero is no bound. active means
-// that the chain has had a writer and is not closed. If the catalog fails, rows may be missing.
-func (r *Reader) chainOrigin(ctx context.Context, c segment.Chain, to segment.Pos) (_ Origin, active bool) {
+// chainOrigin returns the origin of a chain's rows up to a position; zero is no bound. An empty stream stands for all.
+// active means that the chain has had a writer and is not closed. If the catalog fails, rows may be missing.
+func (r *Reader) chainOrigin(ctx context.Context, c segment.Chain, stream string, to segment.Pos) (_ Origin, active bool) {
+	o, row := r.recordedOrigin(ctx, c)
+	if row == nil {
+		return o, o.Term != 0
+	}
+	active = row.Term > 0 && !row.Closed
+	if endsInCatalog := to != (segment.Pos{}) && to.Less(segment.Pos{Epoch: c.Epoch, Seq: row.NextSeq}); endsInCatalog {
+		o.Published = true
+		return o, active
+	}
+	return r.confirmed(ctx, o, row, stream), active
+}
+
+// recordedOrigin returns no row if this process serves the chain, or the catalog fails.
+func (r *Reader) recordedOrigin(ctx context.Context, c segment.Chain) (Origin, *catalog.ChainRow) {
 	if log := r.LogOf(c); log.Serves(ctx) { // a stopped log may have a successor
-		return Origin{Chain: c, Term: log.Term}, true
+		return Origin{Chain: c, Term: log.Term}, nil
 	}
 	row, err := r.Catalog.Chain(ctx, c)
 	if err != nil {
-		return Origin{Chain: c, Err: err}, false
+		return Origin{Chain: c, Err: err}, nil
 	}
 	row.Chain = c
-	o := r.OriginOf(ctx, &row)
-	o.Published = o.Published || to != (segment.Pos{}) && to.Less(segment.Pos{Epoch: c.Epoch, Seq: row.NextSeq})
-	return o, row.Term > 0 && !row.Closed
+	return r.RecordedOriginOf(ctx, &row), &row
 }
 
 // OriginOf is ChainOrigin for a chain that this process does not serve.
 func (r *Reader) OriginOf(ctx context.Context, row *catalog.ChainRow) Origin {
+	return r.confirmed(ctx, r.RecordedOriginOf(ctx, row), row, "")
+}
+
+// confirmed makes a read need the owner, as for local rows, unless the end of its chain can be confirmed.
+func (r *Reader) confirmed(ctx context.Context, o Origin, row *catalog.ChainRow, stream string) Origin {
+	if !o.Complete() {
+		return o
+	}
+	if o.Unconfirmed = r.ConfirmEnd(ctx, row, stream); o.Unconfirmed != nil {
+		o.Published, o.NoLocalRows = false, false
+	}
+	return o
+}
+
+// RecordedOriginOf is RecordedOrigin for a chain that this process does not serve.
+func (r *Reader) RecordedOriginOf(ctx context.Context, row *catalog.ChainRow) Origin {
 	if row.Closed {
 		return Origin{Chain: row.Chain, Published: true, Indexed: r.Indexed}
 	}
@@ -161,8 +205,12 @@ func (r *Reader) mayHaveLocalRows(ctx context.Context, row *catalog.ChainRow, le
 	return shard.Current() && shard.Claim.Local, err
 }
 
-// LeftNoRows reports whether a chain's last owner published or mirrored every row that it acknowledged.
+// LeftNoRows reports whether the catalog has every row that a chain's last owner acknowledged, published or mirrored.
 func (r *Reader) LeftNoRows(ctx context.Context, row *catalog.ChainRow) bool {
+	return r.leftNoLocalRows(ctx, row) && r.ConfirmEnd(ctx, row, "") == nil
+}
+
+func (r *Reader) leftNoLocalRows(ctx context.Context, row *catalog.ChainRow) bool {
 	shard, err := r.WithClaim(ctx, row)
 	if err != nil || shard.Published() || shard.Current() {
 		return err == nil && shard.Published()

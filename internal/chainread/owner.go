@@ -61,7 +61,9 @@ func (v *View) recentOwner(ctx context.Context, c segment.Chain) string {
 
 // cannotAsk returns why the local rows of a chain cannot be requested from its owner, or nil.
 func (v *View) cannotAsk(o Origin) error {
-	because := func(why string) error { return &IncompleteError{Shard: o.Chain.Shard, why: why} }
+	because := func(why string) error {
+		return cmp.Or[error](o.Unconfirmed, &IncompleteError{Shard: o.Chain.Shard, why: why})
+	}
 	switch {
 	case o.Err != nil:
 		return o.Err

@@ -332,6 +332,9 @@ func (r *Read) incomplete(tried Origin, failure error) error {
 	if err := r.cannotAsk(r.origin); err != nil && !sameOwnerFailed {
 		return err
 	}
+	if r.origin.Unconfirmed != nil {
+		return r.origin.Unconfirmed
+	}
 	err := &IncompleteError{Shard: shard, why: fmt.Sprintf("its writer at %s could not be asked: %v", tried.Owner, failure)}
 	if sameOwnerFailed {
 		err.Unreachable = tried.Owner

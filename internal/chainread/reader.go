@@ -29,6 +29,7 @@ type Reader struct {
 	Streams  *streamops.Manager
 	Outcomes *txn.Outcomes
 	Topics   *topic.PrefixCache
+	Ends     EndFinder
 
 	// LogOf returns the log of a chain if the process owns it now.
 	LogOf func(segment.Chain) Log
@@ -49,6 +50,7 @@ type Reader struct {
 	// MayLag means that a View can be of an earlier epoch than the newest one, as in a command.
 	MayLag bool
 
+	endProbes      endProbes
 	plans          recentPlans
 	sharedRefs     sharedRefs
 	noUnmarkedLoss atomic.Bool // see allUnmarkedLosses

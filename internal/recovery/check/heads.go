@@ -46,7 +46,7 @@ func (w *walk) tail(ctx context.Context, at place, s standing, info objstore.Inf
 	if !at.deciding || s.key.Kind != segment.KeySlot || s.chain == nil || s.key.ID != s.chain.AbsorbedEnd {
 		return nil
 	}
-	tail, err := witness.CheckChain(ctx, w.cat, at.store, s.key.Chain, 2)
+	tail, err := witness.CheckChain(ctx, w.cat, at.store, s.key.Chain)
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package witness
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,24 +13,35 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// CheckHead reads a chain's head and then its row, and fails if the row is behind.
-func CheckHead(ctx context.Context, cat catalog.Catalog, store *objstore.Store, c segment.Chain) (catalog.ChainRow, error) {
+// ReadHead returns nil if the chain has no head, because none of its slots has been deleted yet.
+func ReadHead(ctx context.Context, store *objstore.Store, c segment.Chain) (*segment.Head, error) {
 	key := segment.HeadKey(c)
 	body, _, err := store.ReadAll(ctx, key, segment.MaxHeadBytes)
-	missing := errors.Is(err, objstore.ErrNotFound) // no slot has been deleted yet
-	if err != nil && !missing {
-		return catalog.ChainRow{}, fmt.Errorf("read the head of chain %s: %w", c, err)
+	if errors.Is(err, objstore.ErrNotFound) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the head of chain %s: %w", c, err)
+	}
+	head, err := segment.DecodeHead(body)
+	if err != nil {
+		return nil, segment.InFile(err, key, 0)
+	}
+	return head, nil
+}
+
+// CheckHead reads a chain's head and then its row, and fails if the row is behind.
+func CheckHead(ctx context.Context, cat catalog.Catalog, store *objstore.Store, c segment.Chain) (catalog.ChainRow, error) {
+	head, err := ReadHead(ctx, store, c)
+	if err != nil {
+		return catalog.ChainRow{}, err
 	}
 	row, err := cat.Chain(ctx, c)
 	if err != nil {
 		return row, fmt.Errorf("read the chain row: %w", err)
 	}
-	if missing {
+	if head == nil {
 		return row, nil
-	}
-	head, err := segment.DecodeHead(body)
-	if err != nil {
-		return row, segment.InFile(err, key, 0)
 	}
 	return row, catalog.CheckHead(*head, row)
 }
@@ -55,91 +65,56 @@ func ConfirmChain(ctx context.Context, cat catalog.Catalog, row *catalog.ChainRo
 // Tail is the end of a chain.
 type Tail struct {
 	Row catalog.ChainRow
-	// Unregistered counts the slots in the bucket that the catalog lacks. One is normal during an
-	// upload or after a crash. More are not, because a slot is created only after its predecessor
-	// is registered.
+	// Unregistered counts the slots in the bucket that the catalog lacks. One is normal during an upload or
+	// after a crash. An owner stores more while a separate catalog is unavailable.
 	Unregistered int
 
-	first *segment.Footer // of the first of them
-	moved bool            // another process registered a slot during the check, which therefore stopped
+	last     *segment.Footer // of the last of them
+	separate bool            // see catalog.Server
 }
 
-// HasRows reports whether the first unregistered slot holds rows.
-func (t Tail) HasRows() bool { return t.first != nil && len(t.first.Chunks) > 0 }
+// HasRows reports whether the unregistered slots may hold rows.
+func (t Tail) HasRows() bool { return t.Unregistered > 1 || t.last != nil && len(t.last.Chunks) > 0 }
 
-// Incomplete returns an error if reads would omit acknowledged rows until the slots are replayed.
+// Incomplete returns an error if the catalog has lost slots, and reads would omit their rows until they are replayed.
+// That is certain only for a catalog inside the process, whose writers create a slot after its predecessor is registered.
 func (t Tail) Incomplete() error {
-	if t.Unregistered < 2 {
+	if t.Unregistered < 2 || t.separate {
 		return nil
 	}
 	return fmt.Errorf("%w: chain %s lacks its slots from position %d on; start its writer or an auditor to register them again, or run `strandline rebuild` (see docs/recovery.md)",
 		catalog.ErrRolledBack, t.Row.Chain, t.Row.AbsorbedEnd)
 }
 
-// CheckChain compares a chain's row with its head and with up to limit slots after its end. It
-// fails if the catalog has lost something that replaying those slots cannot restore. Slots that
-// the store lacks are looked up in the replicas.
-func CheckChain(ctx context.Context, cat catalog.Catalog, store *objstore.Store, c segment.Chain, limit int, replicas ...*objstore.Store) (Tail, error) {
+// CheckChain compares a chain's row with its head and with the slots after its end. It fails if the catalog has
+// lost something that replaying those slots cannot restore. Slots that the store lacks are looked up in the replicas.
+func CheckChain(ctx context.Context, cat catalog.Catalog, store *objstore.Store, c segment.Chain, replicas ...*objstore.Store) (Tail, error) {
 	row, err := CheckHead(ctx, cat, store, c)
-	t := Tail{Row: row}
+	t := Tail{Row: row, separate: cat.Server().Separate()}
 	if err != nil || row.Closed {
 		return t, err
 	}
-	for t.Unregistered < limit {
-		id := row.AbsorbedEnd + segment.ID(t.Unregistered)
+	end, err := findEnd(row.AbsorbedEnd, func(id segment.ID) (*segment.Footer, bool, error) {
 		footer, err := readSlot(ctx, store, c, id)
-		if err != nil {
-			return t, err
-		}
-		if footer == nil {
+		if footer == nil && err == nil {
 			footer = readReplicas(ctx, replicas, c, id)
 		}
-		if footer == nil {
-			return t, nil
-		}
-		// Only a row read after the slot can contradict it.
-		if t.Row, err = cat.Chain(ctx, c); err != nil {
-			return t, err
-		}
-		if slot := footer.Slot; slot.Term > t.Row.Term {
-			return t, Stale("slot %d of chain %s was written in term %d, but the catalog's last term is %d", slot.ID, c, slot.Term, t.Row.Term)
-		}
-		if t.Row.AbsorbedEnd != row.AbsorbedEnd {
-			return Tail{Row: t.Row, moved: true}, nil
-		}
-		t.Unregistered, t.first = t.Unregistered+1, cmp.Or(t.first, footer)
+		return footer, footer != nil, err
+	})
+	if err != nil || end.Last == nil {
+		return t, err
+	}
+	// Only a row read after the slots can contradict them. Terms never fall along a chain, so the last slot suffices.
+	if t.Row, err = cat.Chain(ctx, c); err != nil {
+		return t, err
+	}
+	if slot := end.Last.Slot; slot.Term > t.Row.Term {
+		return t, Stale("slot %d of chain %s was written in term %d, but the catalog's last term is %d", slot.ID, c, slot.Term, t.Row.Term)
+	}
+	if end.Next > t.Row.AbsorbedEnd && !t.Row.Closed {
+		t.Unregistered, t.last = int(end.Next-t.Row.AbsorbedEnd), end.Last
 	}
 	return t, nil
-}
-
-// checkForReads is CheckChain for a reader. A chain that advances during the check may be replaying
-// lost slots, so it is checked again until it rests, or reaches a position that was found empty.
-func checkForReads(ctx context.Context, cat catalog.Catalog, set objstore.Set, c segment.Chain) (Tail, error) {
-	var empty segment.ID
-	for ahead := segment.ID(0); ; ahead = 2*ahead + 1 {
-		t, err := CheckChain(ctx, cat, set.First(), c, 2, set[1:]...)
-		if err != nil || !t.moved {
-			return t, err
-		}
-		if id := t.Row.AbsorbedEnd + ahead; empty == 0 {
-			slot, err := readSlot(ctx, set.First(), c, id)
-			if err != nil {
-				return t, err
-			}
-			if t.Row, err = cat.Chain(ctx, c); err != nil {
-				return t, err
-			}
-			switch {
-			case slot == nil:
-				empty = id
-			case t.Row.AbsorbedEnd < id: // the catalog lacks this slot and the one before it
-				return Tail{Row: t.Row, Unregistered: 2}, nil
-			}
-		}
-		if empty != 0 && t.Row.AbsorbedEnd >= empty {
-			return t, nil
-		}
-	}
 }
 
 // replicaPatience bounds how long an unreachable replica delays a check.

@@ -11,9 +11,9 @@ import (
 func (g *Guard) trustTime() time.Duration { return g.delays().ForCatalog(trustFor) }
 
 // delays returns what extends the guard's time limits. It makes no request.
-func (g *Guard) delays() (d latency.Delays) {
-	d.Catalog = g.raw.Server().Delay()
-	for _, set := range g.classes {
+func (m *Monitor) delays() (d latency.Delays) {
+	d.Catalog = m.cat.Server().Delay()
+	for _, set := range m.classes {
 		d.Bucket = max(d.Bucket, set.First().Delay())
 	}
 	return d

@@ -325,6 +325,9 @@ func (g *Guard) refresh(ctx context.Context, read subject) error {
 		g.interrupted.Store(true)
 		return err
 	}
+	if s.epochs != nil {
+		g.epochs.Store(&s.epochs)
+	}
 	for _, c := range read.chains(s.epochs) {
 		s.chains[c] = true
 	}

@@ -36,7 +36,8 @@ type Monitor struct {
 	scanning turn
 	verified map[segment.Chain]segment.Head // the cursors last seen; guarded by scanning
 
-	ends endWatch
+	ends   endWatch
+	epochs atomic.Pointer[[]catalog.Topology] // see firstBucket
 
 	// catchUps counts the times that the catalog was behind the bucket and then advanced. It leaves
 	// out a standby, whose reads may lag.
@@ -63,11 +64,16 @@ func NewMonitor(cat catalog.Catalog, classes objstore.Classes) *Monitor {
 	return m
 }
 
-// Verify checks a whole catalog once, and also fails if slots are waiting to be replayed.
+// Verify checks a whole catalog once, and also fails if a chain has several unregistered slots.
 func Verify(ctx context.Context, cat catalog.Catalog, classes objstore.Classes) error {
 	m := NewMonitor(cat, classes)
 	if err := m.Scan(ctx, time.Now()); err != nil {
 		return err
+	}
+	for _, p := range m.pendingFor(subject{}) {
+		if p.firsts == nil {
+			return p.err()
+		}
 	}
 	return m.Err()
 }
@@ -165,7 +171,7 @@ func (m *Monitor) checkChains(ctx context.Context, epochs []catalog.Topology, ch
 	for i, c := range chains {
 		if errs[i] == nil && tails[i].Incomplete() == nil {
 			m.verified[c] = cursors(&tails[i].Row)
-			m.notePending(&tails[i])
+			m.notePending(&tails[i], catalog.EpochIn(epochs, c.Epoch).Shards)
 			m.ends.checked(&tails[i].Row, time.Now())
 		}
 	}
@@ -191,8 +197,9 @@ func (m *Monitor) checkChain(ctx context.Context, epochs []catalog.Topology, c s
 		return Tail{}, err
 	}
 	for end := time.Now().Add(m.Lag); ; {
-		tail, err := checkForReads(ctx, m.chains, set, c)
-		lagging := IsStale(err) || tail.Incomplete() != nil
+		tail, err := CheckChain(ctx, m.chains, set.First(), c, set[1:]...)
+		mayBeStandby := tail.Unregistered > 1 && m.Lag > 0 && m.Standby != nil && m.Standby(ctx)
+		lagging := IsStale(err) || tail.Incomplete() != nil || mayBeStandby
 		if !lagging {
 			return tail, err
 		}
@@ -204,7 +211,7 @@ func (m *Monitor) checkChain(ctx context.Context, epochs []catalog.Topology, c s
 			return tail, err
 		}
 		if m.Standby != nil && m.Standby(ctx) {
-			tail, err = CheckChain(ctx, m.cat, set.First(), c, 2, set[1:]...)
+			tail, err = CheckChain(ctx, m.cat, set.First(), c, set[1:]...)
 			return Tail{Row: tail.Row}, err // a standby that advances may stay a few slots behind
 		}
 	}

@@ -15,9 +15,9 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// One unregistered slot at a chain's end is an upload in flight, one that a crash interrupted, or
-// one whose registration a restore has undone. Only the last has acknowledged rows, but a reader
-// cannot tell them apart. So a read of its rows waits for the registration, and then fails.
+// An unregistered slot at a chain's end is an upload in flight, one that a crash interrupted, one that was
+// stored during a catalog outage, or one whose registration a restore has undone. The last two have acknowledged
+// rows, and a reader cannot tell them apart. So a read of its rows waits for the registration, and then fails.
 
 const (
 	// registerTime is how long a running writer gets to register a slot, or to replay a lost one.
@@ -26,36 +26,64 @@ const (
 )
 
 // UnregisteredError means that a read would omit the rows of an uploaded slot. It matches
-// catalog.ErrUnavailable, and catalog.ErrRolledBack so that a client reports it instead of retrying
-// without end. It is no verdict against the catalog: see IsStale.
+// catalog.ErrUnavailable. Unless it is temporary, it also matches catalog.ErrRolledBack, so that a client
+// reports it instead of retrying without end. It is no verdict against the catalog: see IsStale.
 type UnregisteredError struct {
 	Key   string
 	Shard segment.Shard
+	// Temporary means that the shard's owner may be catching up after a catalog outage.
+	Temporary bool
 }
 
 func (e *UnregisteredError) Error() string {
+	if e.Temporary {
+		return fmt.Sprintf("the uploaded segment %s is not in the catalog yet, as after a database outage; retry, and if this lasts, check that a writer serves shard %d", e.Key, e.Shard)
+	}
 	return fmt.Sprintf("the uploaded segment %s is not in the catalog, after a crash or a catalog restore; start the writer of shard %d, or run an auditor once its lease has ended", e.Key, e.Shard)
 }
 
-func (*UnregisteredError) Unwrap() []error {
+func (e *UnregisteredError) Unwrap() []error {
+	if e.Temporary {
+		return []error{catalog.ErrUnavailable}
+	}
 	return []error{catalog.ErrUnavailable, catalog.ErrRolledBack}
 }
 
-// pendingSlot is an unregistered slot with rows.
+// pendingSlot is the last of a chain's unregistered slots, which may have rows.
 type pendingSlot struct {
-	chain    segment.Chain
-	id       segment.ID
-	firsts   map[string]segment.Seq // by stream
-	deadline time.Time
-	logged   atomic.Bool
+	chain      segment.Chain
+	id         segment.ID
+	firsts     map[string]segment.Seq // by stream; nil if there are several slots, which may have any stream
+	shards     uint32                 // of its epoch
+	base       segment.Seq            // the first seq that the catalog lacks
+	noted      segment.ID             // the chain's AbsorbedEnd when it was found
+	catchingUp atomic.Bool            // see UnregisteredError.Temporary
+	deadline   time.Time
+	logged     atomic.Bool
 }
 
 func (p *pendingSlot) err() *UnregisteredError {
-	return &UnregisteredError{segment.SlotKey(p.chain, p.id), p.chain.Shard}
+	return &UnregisteredError{Key: segment.SlotKey(p.chain, p.id), Shard: p.chain.Shard, Temporary: p.catchingUp.Load()}
+}
+
+// noteRow records whether the chain's owner may be about to register the slot.
+func (p *pendingSlot) noteRow(cat catalog.Catalog, row *catalog.ChainRow) {
+	ownerActive := time.Now().Before(row.LeaseEnd) || row.AbsorbedEnd > p.noted
+	p.catchingUp.Store(ownerActive && cat.Server().Separate())
+}
+
+// mayHaveRowsOf reports whether a read of a stream should see rows of the slots.
+func (p *pendingSlot) mayHaveRowsOf(read subject) bool {
+	first, has := p.firsts[read.stream]
+	if p.firsts == nil {
+		first, has = p.base, read.stream != "" && segment.ShardOf(read.stream, p.shards) == p.chain.Shard
+	}
+	endsBefore := read.to != segment.Pos{} && read.to.Less(segment.Pos{Epoch: p.chain.Epoch, Seq: first})
+	return has && !endsBefore
 }
 
 // notePending remembers the unregistered slot that a check found, if any.
-func (m *Monitor) notePending(t *Tail) {
+func (m *Monitor) notePending(t *Tail, shards uint32) {
 	m.verdict.Lock()
 	defer m.verdict.Unlock()
 	c := t.Row.Chain
@@ -63,23 +91,32 @@ func (m *Monitor) notePending(t *Tail) {
 		delete(m.pending, c)
 		return
 	}
-	p := &pendingSlot{chain: c, id: t.Row.AbsorbedEnd, firsts: map[string]segment.Seq{}, deadline: time.Now().Add(registerTime)}
-	if was := m.pending[c]; was != nil && was.id == p.id {
+	p := &pendingSlot{chain: c, id: t.last.Slot.ID, shards: shards, base: t.Row.NextSeq, noted: t.Row.AbsorbedEnd, deadline: time.Now().Add(registerTime)}
+	if was := m.pending[c]; was != nil && was.id == p.id && was.noted <= p.noted {
 		return
 	}
-	for i := range t.first.Chunks {
-		if chunk := &t.first.Chunks[i]; p.firsts[chunk.Stream] == 0 {
-			p.firsts[chunk.Stream] = chunk.First
+	if t.Unregistered == 1 {
+		p.firsts = firstSeqs(t.last)
+	}
+	p.noteRow(m.cat, &t.Row)
+	m.pending[c] = p
+}
+
+func firstSeqs(slot *segment.Footer) map[string]segment.Seq {
+	firsts := map[string]segment.Seq{}
+	for i := range slot.Chunks {
+		if chunk := &slot.Chunks[i]; firsts[chunk.Stream] == 0 {
+			firsts[chunk.Stream] = chunk.First
 		}
 	}
-	m.pending[c] = p
+	return firsts
 }
 
 // noteRegistered forgets the chain's pending slot if the row has it.
 func (m *Monitor) noteRegistered(row *catalog.ChainRow) {
 	m.verdict.Lock()
 	defer m.verdict.Unlock()
-	if p := m.pending[row.Chain]; p != nil && p.id < row.AbsorbedEnd {
+	if p := m.pending[row.Chain]; p != nil && (p.id < row.AbsorbedEnd || row.Closed) {
 		delete(m.pending, row.Chain)
 	}
 }
@@ -89,11 +126,8 @@ func (m *Monitor) pendingFor(read subject) (slots []*pendingSlot) {
 	m.verdict.Lock()
 	defer m.verdict.Unlock()
 	for c, p := range m.pending {
-		first, has := p.firsts[read.stream]
-		endsBefore := read.to != segment.Pos{} && read.to.Less(segment.Pos{Epoch: c.Epoch, Seq: first})
 		readsChain := read == subject{} || read.chain == c
-		readsRows := has && !endsBefore
-		if readsChain || readsRows {
+		if readsChain || p.mayHaveRowsOf(read) {
 			slots = append(slots, p)
 		}
 	}
@@ -132,10 +166,11 @@ func (g *Guard) awaitSlot(ctx context.Context, p *pendingSlot) error {
 		if err != nil {
 			return err
 		}
-		if p.id < row.AbsorbedEnd {
+		if p.id < row.AbsorbedEnd || row.Closed {
 			g.noteRegistered(&row)
 			return nil
 		}
+		p.noteRow(g.cat, &row)
 		if time.Since(p.deadline) > g.delays().ForBoth(0) {
 			break
 		}
@@ -143,7 +178,7 @@ func (g *Guard) awaitSlot(ctx context.Context, p *pendingSlot) error {
 			return fmt.Errorf("%w: wait for a segment to be registered: %w", catalog.ErrUnavailable, context.Cause(ctx))
 		}
 	}
-	if !p.logged.Swap(true) {
+	if !p.catchingUp.Load() && !p.logged.Swap(true) {
 		g.log.Warn("a shard's last uploaded segment is not in the catalog, after a crash or a catalog restore; reads of its rows fail until a writer or an auditor registers it", "key", p.err().Key)
 	}
 	return p.err()

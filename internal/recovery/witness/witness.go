@@ -192,6 +192,23 @@ func (w *Witness) Superseded(ctx context.Context) (bool, error) {
 	return o.Generation > w.generation.Load(), err
 }
 
+// InBucket returns the bucket's mark, which Recheck then expects. It works while the catalog is unreachable, and
+// fails once a rebuild has begun to replace that catalog.
+func (w *Witness) InBucket(ctx context.Context) (Mark, error) {
+	if w.store == nil {
+		return Mark{}, nil
+	}
+	o, err := readSince(ctx, w.store, w.lastPublished())
+	if err != nil {
+		return Mark{}, err
+	}
+	w.remember(o)
+	if o.Generation > w.generation.Load() {
+		return Mark{}, Stale("a rebuild has begun to replace it")
+	}
+	return o.Mark, nil
+}
+
 // Recheck is Check against the newest mark that this process has seen. It costs no request.
 func (w *Witness) Recheck(ctx context.Context) error {
 	_, err := w.readRecord(ctx, w.lastPublished().Mark)

@@ -27,6 +27,8 @@ type Shard interface {
 	SegmentOf(row segment.Seq) segment.ID
 	// WaitShared returns once a segment is published.
 	WaitShared(ctx context.Context, id segment.ID) error
+	// WaitStored returns once a segment is published, or its slot is stored without the catalog.
+	WaitStored(ctx context.Context, id segment.ID) error
 }
 
 // Progress is how far a shard has published. It is valid while Options.ProgressLock is held.
@@ -35,6 +37,7 @@ type Progress struct {
 	LastTerm segment.Term        // of the chain's last slot
 	Absorbed segment.ID          // the last local segment that is published
 	Sealed   []wal.SealedSegment // those after it
+	Stored   segment.ID          // the last one that is published or stored
 	Stopped  bool
 	Changed  <-chan struct{} // closed at the next change
 }

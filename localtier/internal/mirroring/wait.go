@@ -28,7 +28,7 @@ type heldSegment struct {
 	seal  *time.Timer // nil if the segment age seals it soon enough
 }
 
-// Wait returns once a durable row is mirrored or its segment is absorbed. While the
+// Wait returns once a durable row is mirrored or its segment is absorbed or stored. While the
 // mirror cannot take the row, the segment is sealed early, as for AckShared.
 func (m *Mirror) Wait(ctx context.Context, id segment.ID, row segment.Seq) error {
 	return m.WaitAll(ctx, id, row, 1)
@@ -47,10 +47,13 @@ func (m *Mirror) WaitFrame(ctx context.Context, end wal.Offset, row segment.Seq)
 
 // wait needs the bytes before end only if end.Byte is set.
 func (m *Mirror) wait(ctx context.Context, end wal.Offset, row segment.Seq, appends int64) error {
-	id := end.Segment
+	id, waitUpload := end.Segment, m.shard.WaitStored
+	if end.Byte > 0 { // only the catalog serves a consumer's position
+		waitUpload = m.shard.WaitShared
+	}
 	if m.MirrorTable.Known() != mirrortable.Enabled {
 		m.fallbacks.Add(appends)
-		return m.shard.WaitShared(ctx, id)
+		return waitUpload(ctx, id)
 	}
 	patience := time.NewTicker(mirrorPatience + m.Delays().Trips(uploadTrips))
 	defer patience.Stop()
@@ -62,12 +65,12 @@ func (m *Mirror) wait(ctx context.Context, end wal.Offset, row segment.Seq, appe
 			}
 			return nil
 		}
-		// WaitShared knows what becomes of a row whose shard has stopped or whose disk has failed.
+		// The shard knows what becomes of a row whose shard has stopped or whose disk has failed.
 		if state.stopped {
-			return m.shard.WaitShared(ctx, id)
+			return waitUpload(ctx, id)
 		}
 		if fallback && m.WAL().Err() != nil {
-			return m.shard.WaitShared(ctx, id)
+			return waitUpload(ctx, id)
 		}
 		needsUpload := fallback || state.unavailable
 		if needsUpload && !sealing {
@@ -98,7 +101,8 @@ func (m *Mirror) request(end wal.Offset, row segment.Seq) mirrorState {
 	p := m.progress()
 	lacksFrame := end.Byte > 0 && precedes(m.sent.offset, end)
 	published, mirrored := p.Absorbed >= end.Segment, m.NextLocked() > row && !lacksFrame
-	if published || mirrored {
+	stored := p.Stored >= end.Segment && end.Byte == 0
+	if published || mirrored || stored {
 		return mirrorState{done: true}
 	}
 	m.wanted = max(m.wanted, row)
@@ -137,7 +141,8 @@ func (m *Mirror) gateOpen() bool {
 	p := m.progress()
 	termHasSlot := p.LastTerm == m.Term()
 	suspended := p.Absorbed < m.suspended
-	return !p.Stopped && termHasSlot && !suspended
+	catchingUp := p.Stored > p.Absorbed // the pieces would have to repeat all stored slots
+	return !p.Stopped && termHasSlot && !suspended && !catchingUp
 }
 
 // change runs f with m.mu held, and wakes the appends that wait for the mirror.

@@ -4,19 +4,19 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/absorb"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
 	"github.com/strandline/strandline/internal/streams/reflimit"
 )
 
-// CountRefs adds a registered slot to the backlog that paces the shard's early seals.
-func (s *Sealer) CountRefs(slot absorb.Standing, row *catalog.ChainRow) {
+// CountRefs adds a registered or stored slot to the backlog that paces the shard's early seals.
+// transitBytes is the size of the shard's uncompacted slots, including this one.
+func (s *Sealer) CountRefs(slot absorb.Standing, transitBytes int64) {
 	streams := make([]string, len(slot.Footer.Chunks))
 	for i := range streams {
 		streams[i] = slot.Footer.Chunks[i].Stream
 	}
-	s.refs.Add(s.opts.RefLimits, reflimit.Slot{Streams: streams, Bytes: slot.Info.Size, TransitBytes: row.TransitBytes}, time.Now())
+	s.refs.Add(s.opts.RefLimits, reflimit.Slot{Streams: streams, Bytes: slot.Info.Size, TransitBytes: transitBytes}, time.Now())
 	if warning := s.RefWarning(); warning != "" {
 		s.opts.Budget.refWarning.Do(func() {
 			s.Logger.Warn("uploading less often, to limit the catalog's load", "chain", s.Chain.String(), "reason", warning)

@@ -30,6 +30,9 @@ func (s *Shard) LoadFence(ctx context.Context, a *Append) error {
 	return err
 }
 
+// Transactional reports whether the rows belong to a transaction.
+func (a *Append) Transactional() bool { return a.transaction != 0 }
+
 // checkFence refuses a transaction that has ended. The append lock is held.
 func (s *Shard) checkFence(n txn.Number) error {
 	if n != 0 && s.abortFence.Load().Covers(n) {

@@ -1,0 +1,166 @@
+package chainread
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/recovery/stranded"
+	"github.com/strandline/strandline/internal/recovery/witness"
+	"github.com/strandline/strandline/segment"
+)
+
+// An owner that has lost the catalog acknowledges slots that only the bucket has. In the catalog it looks like an
+// idle owner, so a finite read that it does not serve checks the bucket for such slots, and waits for their absorb.
+
+const (
+	// absorbWait is how long a read waits for that, before it needs the owner.
+	absorbWait                     = 5 * time.Second
+	firstAbsorbPoll, maxAbsorbPoll = 5 * time.Millisecond, 250 * time.Millisecond
+)
+
+// EndFinder is the part of a *witness.Monitor that reads use.
+type EndFinder interface {
+	FindEnd(ctx context.Context, c segment.Chain, from segment.ID) (witness.End, error)
+}
+
+// ConfirmEnd returns nil once the catalog has every slot of a chain that was acknowledged before the call. The row must
+// have been read during the caller's request. If stream is not empty, only slots that may have its rows count.
+func (r *Reader) ConfirmEnd(ctx context.Context, row *catalog.ChainRow, stream string) error {
+	mayStore := row.Term > 0 && !row.Closed && r.Catalog.Server().Separate() && !r.Indexed
+	if !mayStore {
+		return nil
+	}
+	if clean, err := r.endedCleanly(ctx, row); clean || err != nil {
+		return err
+	}
+	tail, err := r.endProbes.of(row.Chain).run(ctx, func() (bucketTail, error) { return r.probeTail(ctx, row) })
+	if err != nil {
+		return err
+	}
+	if !tail.mayHaveRowsOf(stream) {
+		return nil
+	}
+	return r.awaitAbsorb(ctx, row.Chain, tail.Next)
+}
+
+// endedCleanly needs no query while the term has a lease, which a clean stop releases.
+func (r *Reader) endedCleanly(ctx context.Context, row *catalog.ChainRow) (bool, error) {
+	if time.Now().Before(row.LeaseEnd) {
+		return false, nil
+	}
+	clean, err := stranded.CleanTerms(ctx, r.Catalog, row.Chain)
+	return slices.Contains(clean, row.Term), err
+}
+
+// bucketTail is the slots that the catalog lacked after a probe.
+type bucketTail struct {
+	witness.End
+	unabsorbed int
+}
+
+func (t *bucketTail) mayHaveRowsOf(stream string) bool {
+	if t.unabsorbed == 0 {
+		return false
+	}
+	if t.unabsorbed > 1 || t.Last == nil {
+		return true
+	}
+	if stream == "" {
+		return t.Last.Slot.Next > t.Last.Slot.Base
+	}
+	return slices.ContainsFunc(t.Last.Chunks, func(c segment.Chunk) bool { return c.Stream == stream })
+}
+
+// probeTail reads the chain's row after the bucket, because a slot that was absorbed and deleted meanwhile looks absent.
+func (r *Reader) probeTail(ctx context.Context, row *catalog.ChainRow) (bucketTail, error) {
+	for from := row.AbsorbedEnd; ; {
+		end, err := r.Ends.FindEnd(ctx, row.Chain, from)
+		if err != nil {
+			return bucketTail{}, err
+		}
+		after, err := r.Catalog.Chain(ctx, row.Chain)
+		if err != nil {
+			return bucketTail{}, err
+		}
+		if after.Closed {
+			return bucketTail{}, nil
+		}
+		if end.Next >= after.Condemned {
+			return bucketTail{End: end, unabsorbed: int(end.Next - min(after.AbsorbedEnd, end.Next))}, nil
+		}
+		from = after.AbsorbedEnd
+	}
+}
+
+// awaitAbsorb returns once the catalog has the slots before a position.
+func (r *Reader) awaitAbsorb(ctx context.Context, c segment.Chain, next segment.ID) error {
+	deadline := time.Now().Add(r.Delays().ForCatalog(absorbWait))
+	for polls := 0; time.Now().Before(deadline); polls++ {
+		if err := wakeup.Sleep(ctx, wakeup.Backoff(polls, firstAbsorbPoll, maxAbsorbPoll)); err != nil {
+			return err
+		}
+		row, err := r.Catalog.Chain(ctx, c)
+		if err != nil {
+			return err
+		}
+		if row.AbsorbedEnd >= next || row.Closed {
+			return nil
+		}
+	}
+	return &witness.UnregisteredError{Key: segment.SlotKey(c, next-1), Shard: c.Shard, Temporary: true}
+}
+
+// endProbes has each chain's sharedProbe. The zero value is ready to use.
+type endProbes struct {
+	mu      sync.Mutex
+	byChain map[segment.Chain]*sharedProbe
+}
+
+func (e *endProbes) of(c segment.Chain) *sharedProbe {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.byChain == nil {
+		e.byChain = map[segment.Chain]*sharedProbe{}
+	}
+	if e.byChain[c] == nil {
+		e.byChain[c] = &sharedProbe{turn: make(chan struct{}, 1)}
+	}
+	return e.byChain[c]
+}
+
+// sharedProbe lets concurrent reads share a probe, but only one that was sent after each of them arrived.
+type sharedProbe struct {
+	turn  chan struct{} // capacity 1; guards the fields after begun
+	begun atomic.Uint64
+
+	finished uint64 // the number of the probe that has this result
+	tail     bucketTail
+	err      error
+}
+
+func (p *sharedProbe) run(ctx context.Context, probe func() (bucketTail, error)) (bucketTail, error) {
+	wakeup.Yield(ctx)
+	earlier := p.begun.Load()
+	select {
+	case p.turn <- struct{}{}:
+		defer func() { <-p.turn }()
+		wakeup.Yield(ctx)
+	case <-ctx.Done():
+		return bucketTail{}, fmt.Errorf("check the bucket for the newest rows: %w", context.Cause(ctx))
+	}
+	if p.finished > earlier {
+		return p.tail, p.err
+	}
+	number := p.begun.Add(1)
+	tail, err := probe()
+	if ctx.Err() == nil { // otherwise the failure is only this read's
+		p.finished, p.tail, p.err = number, tail, err
+	}
+	return tail, err
+}

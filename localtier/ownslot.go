@@ -1,0 +1,84 @@
+package localtier
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/localtier/internal/shardenv"
+	"github.com/strandline/strandline/segment"
+)
+
+// ownSlotPatience is how long a request waits for the first slot of a resumed term.
+const ownSlotPatience = 5 * time.Second
+
+// ownSlot holds back a resumed term until the chain has one of its slots, if necessary an empty one.
+//
+// A resume places no fence. If its directory is a copy, the writer of the original may have lost the catalog,
+// and may still be storing slots. Until then this term could miss acknowledged rows, so it serves no read, delete
+// or final refusal, and records no clean end. It is safe for concurrent use.
+type ownSlot struct {
+	*shardenv.Env
+	shard    ownSlotShard
+	progress *progress
+	needed   atomic.Bool
+	unsealed atomic.Bool // the disk was too full for the term's first segment
+}
+
+// ownSlotShard is what ownSlot needs from its shard.
+type ownSlotShard interface {
+	ChainRow() catalog.ChainRow
+	Roll(ctx context.Context, id segment.ID) (rolled bool, err error)
+}
+
+func (o *ownSlot) missing() bool {
+	if o.needed.Load() && o.shard.ChainRow().LastTerm >= o.Term() {
+		o.needed.Store(false)
+	}
+	return o.needed.Load()
+}
+
+// await also returns nil if the shard stops, which its caller reports.
+func (o *ownSlot) await(ctx context.Context) error {
+	if !o.missing() {
+		return nil
+	}
+	limit := time.After(o.Delays().ForBoth(ownSlotPatience))
+	for {
+		changed := o.progress.nextChange()
+		if !o.missing() || o.progress.isStopped() {
+			return nil
+		}
+		select {
+		case <-changed:
+			wakeup.Yield(ctx)
+		case <-limit:
+			return fmt.Errorf("%w: the writer of shard %d has restarted, and has not finished its first upload; retry, or see strandline status", catalog.ErrUnavailable, o.Chain.Shard)
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// retry seals the term's first segment, if a full disk prevented that at the start. The next call retries after a failure.
+func (o *ownSlot) retry(ctx context.Context) {
+	if !o.unsealed.Load() || !o.missing() {
+		return
+	}
+	if st := o.WAL().State(); st.Start.Term != o.Term() {
+		if rolled, _ := o.shard.Roll(ctx, st.Segment); !rolled {
+			return
+		}
+	}
+	_, err := o.WAL().SealEmpty(ctx)
+	o.unsealed.Store(err != nil)
+}
+
+func (p *progress) isStopped() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.stopped != nil
+}
