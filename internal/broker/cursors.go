@@ -223,15 +223,18 @@ func (s *Session) ackRow(ctx context.Context, id streamops.CursorID, row Positio
 	return s.ackMirrored(ctx, id, last, err)
 }
 
-// ackMirrored acknowledges a row that was not published, if it is mirrored or published by now.
+// ackMirrored acknowledges a row that was not published, if it is mirrored, stored or published by now.
 func (s *Session) ackMirrored(ctx context.Context, id streamops.CursorID, last segment.Token, beyondTip error) (next segment.Pos, _ error) {
-	if !s.Mirrors() {
+	if !s.Mirrors() && !s.catalog.Server().Separate() {
 		return next, beyondTip
 	}
 	chain, err := s.rows.ChainIn(ctx, chainread.Selection{Stream: id.Stream}, last.Epoch)
 	if errors.Is(err, ErrInvalid) {
 		return next, beyondTip
 	} else if err != nil {
+		return next, err
+	}
+	if err := s.rows.ChainOrigin(ctx, chain).Unconfirmed; err != nil {
 		return next, err
 	}
 	end, err := s.rows.MirroredEnd(ctx, chain)

@@ -176,6 +176,9 @@ func (f *flushing) checkUnserved(ctx context.Context, rows []catalog.ChainRow) e
 		if shard, err := f.peers.broker.rows.WithClaim(ctx, &row); err != nil {
 			return err
 		} else if shard.Published() && !f.peers.broker.rows.MayHaveMirrored(ctx, row.Chain) {
+			if err := f.peers.broker.rows.ConfirmEnd(ctx, &row, ""); err != nil {
+				return &UnreachableError{Cause: err}
+			}
 			continue
 		}
 		if f.requires(ctx, strings.TrimSuffix(row.Address, "/")) {

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
@@ -89,6 +90,11 @@ func (s *Session) Origin(ctx context.Context, stream string) Origin {
 	return s.localView().StreamOrigin(ctx, stream)
 }
 
+// RecordedOrigin is Origin for a route or a header; see chainread.Reader.RecordedOrigin.
+func (s *Session) RecordedOrigin(ctx context.Context, stream string) Origin {
+	return s.localView().RecordedStreamOrigin(ctx, stream)
+}
+
 // Incomplete returns the origins of all chains whose rows this process may be unable to list,
 // now or later. A listing does not read the mirror.
 func (s *Session) Incomplete(ctx context.Context) (out []Origin, _ error) {
@@ -96,13 +102,13 @@ func (s *Session) Incomplete(ctx context.Context) (out []Origin, _ error) {
 	if err != nil {
 		return nil, err
 	}
+	rows = slices.DeleteFunc(rows, func(row catalog.ChainRow) bool { return s.serves(ctx, row.Chain) })
 	mirrored, err := s.mirroredChains(ctx)
-	for i := range rows {
-		o := s.rows.OriginOf(ctx, &rows[i])
+	for _, o := range s.rows.OriginsOf(ctx, rows) {
 		if slices.ContainsFunc(mirrored, func(e mirrortable.Extent) bool { return e.Chain == o.Chain }) {
 			o.Published = false
 		}
-		if !s.serves(ctx, o.Chain) && !o.Published {
+		if !o.Published {
 			out = append(out, o)
 		}
 	}

@@ -87,7 +87,8 @@ type prefixRead struct {
 	// beforePlans is older than every plan in use, including one that an earlier scan prepared; see chainread.TagOf.
 	beforePlans *txn.View
 
-	held map[string]bool // the streams that have ended at an open transaction
+	held      map[string]bool        // the streams that have ended at an open transaction
+	confirmed map[segment.Chain]bool // see chainread.Query.EndConfirmed
 
 	chain segment.Chain
 }
@@ -182,6 +183,7 @@ func (r *prefixRead) run(ctx context.Context) error {
 	if readsAll := r.q.Limit == 0 || r.q.Filter != nil; readsAll {
 		r.ahead, r.beforePlans = new(selection.Ahead), r.view.Outcomes.Cached()
 		defer r.ahead.Close()
+		r.confirmEnds(ctx, chains)
 	}
 	used, err := r.chainsInUse(ctx, tops)
 	for i := 0; i < len(chains) && err == nil && !r.done; i++ {
@@ -193,6 +195,15 @@ func (r *prefixRead) run(ctx context.Context) error {
 		}
 	}
 	return cmp.Or(err, r.unasked.Err())
+}
+
+// confirmEnds saves each chain's read the wait for its own probe. A chain that fails is probed again in its turn.
+func (r *prefixRead) confirmEnds(ctx context.Context, chains []catalog.ChainRow) {
+	others := slices.DeleteFunc(slices.Clone(chains), func(row catalog.ChainRow) bool { return r.session.Owns(row.Chain) })
+	r.confirmed = map[segment.Chain]bool{}
+	for i, err := range r.view.ConfirmEnds(ctx, others) {
+		r.confirmed[others[i].Chain] = err == nil
+	}
 }
 
 // Ahead implements selection.Series.
@@ -293,7 +304,7 @@ func (r *prefixRead) checkTrims(ctx context.Context, top *catalog.Topology) erro
 // query selects the current chain's rows from a seq on.
 func (r *prefixRead) query(from segment.Seq) chainread.Query {
 	return chainread.Query{
-		Chain: r.chain, OnOpen: r.hold,
+		Chain: r.chain, OnOpen: r.hold, EndConfirmed: r.confirmed[r.chain],
 		Range: Range{From: segment.Pos{Epoch: r.chain.Epoch, Seq: from}, Since: r.q.Since, Until: r.q.Until, Filter: r.q.Filter, Published: r.q.Published},
 		Prefix: &chainread.Prefix{
 			Name: r.q.Prefix, Has: func(stream string) bool { return r.Has(stream) && !r.held[stream] },

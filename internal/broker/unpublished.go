@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -38,8 +39,11 @@ func (u *Unpublished) merge(other Unpublished) {
 // unpublished asks this process's writer, and the other owners if the session may.
 func (s *Session) unpublished(ctx context.Context, q *StreamQuery) (Unpublished, error) {
 	all := Unpublished{Last: map[string]segment.Pos{}}
-	if q.Published || s.rows.Indexed {
+	if s.rows.Indexed {
 		return all, nil
+	}
+	if q.Published {
+		return all, s.confirmPublished(ctx)
 	}
 	if s.caller.Forwarding == ForwardDone {
 		return s.unpublishedForPeer(ctx, q)
@@ -77,6 +81,23 @@ func (s *Session) unpublished(ctx context.Context, q *StreamQuery) (Unpublished,
 	slices.Sort(all.Skipped)
 	all.Skipped = slices.Compact(all.Skipped)
 	return all, err
+}
+
+// confirmPublished makes a listing of published streams include those of stored slots.
+func (s *Session) confirmPublished(ctx context.Context) error {
+	if !s.catalog.Server().Separate() {
+		return nil
+	}
+	rows, err := s.catalog.Chains(ctx)
+	if err != nil {
+		return err
+	}
+	for _, err := range s.rows.ConfirmEnds(ctx, rows) {
+		if err := chainread.UnlessUnchecked(err); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // addLog adds the streams on this process's disk.
@@ -126,22 +147,28 @@ func (s *Session) unpublishedAt(ctx context.Context, owner string, rows []catalo
 		ask()
 	}
 	answers := func(shard segment.Shard) bool { return response != nil && !slices.Contains(response.Skipped, shard) }
-	for i := range rows {
-		row := &rows[i]
-		if !answers(row.Shard) {
-			origin := s.rows.OriginOf(ctx, row)
-			if origin.Err != nil {
-				return got, origin.Err
-			}
-			if origin.Complete() {
-				continue
-			}
-			ask()
-		}
+	var unanswered []catalog.ChainRow
+	for _, row := range rows {
 		if answers(row.Shard) {
 			got.Last, got.answered = response.Last, append(got.answered, row.Chain)
 		} else {
-			got.Skipped = append(got.Skipped, row.Shard)
+			unanswered = append(unanswered, row)
+		}
+	}
+	for _, origin := range s.rows.OriginsOf(ctx, unanswered) {
+		if origin.Err != nil {
+			return got, origin.Err
+		}
+		if !origin.Complete() {
+			ask()
+		}
+		switch {
+		case answers(origin.Chain.Shard):
+			got.Last, got.answered = response.Last, append(got.answered, origin.Chain)
+		case origin.Unconfirmed != nil && !q.Partial:
+			return got, origin.Unconfirmed
+		case !origin.Complete():
+			got.Skipped = append(got.Skipped, origin.Chain.Shard)
 		}
 	}
 	return got, nil

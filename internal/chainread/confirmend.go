@@ -2,11 +2,14 @@ package chainread
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
@@ -22,6 +25,7 @@ const (
 	// absorbWait is how long a read waits for that, before it needs the owner.
 	absorbWait                     = 5 * time.Second
 	firstAbsorbPoll, maxAbsorbPoll = 5 * time.Millisecond, 250 * time.Millisecond
+	probesAtOnce                   = 16
 )
 
 // EndFinder is the part of a *witness.Monitor that reads use.
@@ -32,8 +36,7 @@ type EndFinder interface {
 // ConfirmEnd returns nil once the catalog has every slot of a chain that was acknowledged before the call. The row must
 // have been read during the caller's request. If stream is not empty, only slots that may have its rows count.
 func (r *Reader) ConfirmEnd(ctx context.Context, row *catalog.ChainRow, stream string) error {
-	mayStore := row.Term > 0 && !row.Closed && r.Catalog.Server().Separate() && !r.Indexed
-	if !mayStore {
+	if hasWriter := row.Term > 0 && !row.Closed; !hasWriter || !r.ownersStore() {
 		return nil
 	}
 	if clean, err := r.endedCleanly(ctx, row); clean || err != nil {
@@ -47,6 +50,60 @@ func (r *Reader) ConfirmEnd(ctx context.Context, row *catalog.ChainRow, stream s
 		return nil
 	}
 	return r.awaitAbsorb(ctx, row.Chain, tail.Next)
+}
+
+// ownersStore reports whether any owner can have acknowledged a slot that the catalog lacks.
+func (r *Reader) ownersStore() bool { return r.Catalog.Server().Separate() && !r.Indexed }
+
+// ConfirmEnds is ConfirmEnd for whole chains, concurrently. The results are in the order of the rows.
+func (r *Reader) ConfirmEnds(ctx context.Context, rows []catalog.ChainRow) []error {
+	errs := make([]error, len(rows))
+	if !r.ownersStore() {
+		return errs
+	}
+	var probes errgroup.Group
+	probes.SetLimit(probesAtOnce)
+	for i := range rows {
+		probes.Go(func() error {
+			errs[i] = r.ConfirmEnd(wakeup.Of(ctx).Start(ctx, rows[i].Chain.String()), &rows[i], "")
+			return nil
+		})
+	}
+	_ = probes.Wait() // the results are in errs
+	return errs
+}
+
+// UnlessUnchecked is for a request that accepts only published rows, and so must work without the first bucket.
+// It drops a failure of ConfirmEnd, unless that has found slots which the catalog lacks.
+func UnlessUnchecked(err error) error {
+	if awaitsRegistration(err) {
+		return err
+	}
+	return nil
+}
+
+// confirmPublished makes a read of published rows include the stored slots, even at their owner.
+func (v *View) confirmPublished(ctx context.Context, q *Query) error {
+	endsInCatalog := q.Prefix != nil && q.To != segment.Pos{}
+	if !q.Published || q.EndConfirmed || endsInCatalog || !v.ownersStore() {
+		return nil
+	}
+	row, err := v.Catalog.Chain(ctx, v.NewestChain(Selection{Stream: q.Stream, Chain: q.Chain}))
+	if errors.Is(err, catalog.ErrNotFound) { // the read reports that
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if endsBeforeSlots(q.To, &row) {
+		return nil
+	}
+	return UnlessUnchecked(v.ConfirmEnd(ctx, &row, q.Stream))
+}
+
+// endsBeforeSlots reports whether a read's bound, if it has one, is among the rows that the catalog has absorbed.
+func endsBeforeSlots(to segment.Pos, row *catalog.ChainRow) bool {
+	return to != segment.Pos{} && to.Less(segment.Pos{Epoch: row.Epoch, Seq: row.NextSeq})
 }
 
 // endedCleanly needs no query while the term has a lease, which a clean stop releases.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -53,37 +54,43 @@ func (o Origin) TermIn(e segment.Epoch) segment.Term {
 // The origin must have been looked up before the rows were read.
 func (r *Reader) NeedsNoOwner(o Origin) bool { return o.Complete() || r.Indexed }
 
+// endCheck is how much of a chain an origin has to cover.
+type endCheck struct {
+	stream string      // empty for all
+	to     segment.Pos // zero is no bound
+	skip   bool        // the end is not confirmed in the bucket
+}
+
 // StreamOrigin returns the origin that a read of a stream would have now.
 func (v *View) StreamOrigin(ctx context.Context, stream string) Origin {
-	return v.streamOrigin(ctx, stream, segment.Pos{})
+	return v.streamOrigin(ctx, endCheck{stream: stream})
 }
 
 // ChainOrigin is StreamOrigin for a chain.
 func (r *Reader) ChainOrigin(ctx context.Context, c segment.Chain) Origin {
-	o, _ := r.chainOrigin(ctx, c, "", segment.Pos{})
+	o, _ := r.chainOrigin(ctx, c, endCheck{})
 	return o
 }
 
-// RecordedOrigin is ChainOrigin without a request to the bucket. It suits a follow, a header or an estimate, but
-// does not show that a read is complete.
+// RecordedOrigin is ChainOrigin without a request to the bucket. It suits a follow, a route, a header or an
+// estimate, but does not show that a read is complete.
 func (r *Reader) RecordedOrigin(ctx context.Context, c segment.Chain) Origin {
-	o, _ := r.recordedOrigin(ctx, c)
+	o, _ := r.chainOrigin(ctx, c, endCheck{skip: true})
 	return o
+}
+
+// RecordedStreamOrigin is RecordedOrigin for a stream.
+func (v *View) RecordedStreamOrigin(ctx context.Context, stream string) Origin {
+	return v.streamOrigin(ctx, endCheck{stream: stream, skip: true})
 }
 
 // locate returns the origin of a query's rows.
 func (v *View) locate(ctx context.Context, q *Query) Origin {
-	if q.Published { // it promises no newer rows
-		c := q.Chain
-		if q.Stream != "" {
-			c = v.ChainOf(q.Stream)
-		}
-		return v.RecordedOrigin(ctx, c)
-	}
+	check := endCheck{stream: q.Stream, to: q.To, skip: q.EndConfirmed || q.Published} // see confirmPublished
 	if q.Stream != "" {
-		return v.streamOrigin(ctx, q.Stream, q.To)
+		return v.streamOrigin(ctx, check)
 	}
-	o, _ := v.chainOrigin(ctx, q.Chain, "", q.To)
+	o, _ := v.chainOrigin(ctx, q.Chain, check)
 	return o
 }
 
@@ -109,8 +116,8 @@ func (v *View) ServedElsewhere(ctx context.Context, stream string) error {
 
 // streamOrigin looks beyond the session's epoch if that has no writer: during a reshard, and until
 // this process notices one, the stream's unpublished rows are in another.
-func (v *View) streamOrigin(ctx context.Context, stream string, to segment.Pos) Origin {
-	o, active := v.chainOrigin(ctx, v.ChainOf(stream), stream, to)
+func (v *View) streamOrigin(ctx context.Context, check endCheck) Origin {
+	o, active := v.chainOrigin(ctx, v.ChainOf(check.stream), check)
 	if active || !o.Published {
 		return o
 	}
@@ -118,7 +125,7 @@ func (v *View) streamOrigin(ctx context.Context, stream string, to segment.Pos) 
 	o.Published, o.Err = err == nil, err
 	for i := range tops {
 		if t := &tops[i]; t.Epoch != v.Epoch && t.State != catalog.TopologyClosed {
-			other, _ := v.chainOrigin(ctx, segment.Chain{Epoch: t.Epoch, Shard: segment.ShardOf(stream, t.Shards)}, stream, to)
+			other, _ := v.chainOrigin(ctx, segment.Chain{Epoch: t.Epoch, Shard: segment.ShardOf(check.stream, t.Shards)}, check)
 			if !other.Published {
 				other.Term = 0 // this session cannot read the log of another epoch
 				return other
@@ -128,52 +135,50 @@ func (v *View) streamOrigin(ctx context.Context, stream string, to segment.Pos) 
 	return o
 }
 
-// chainOrigin returns the origin of a chain's rows up to a position; zero is no bound. An empty stream stands for all.
-// active means that the chain has had a writer and is not closed. If the catalog fails, rows may be missing.
-func (r *Reader) chainOrigin(ctx context.Context, c segment.Chain, stream string, to segment.Pos) (_ Origin, active bool) {
-	o, row := r.recordedOrigin(ctx, c)
-	if row == nil {
-		return o, o.Term != 0
-	}
-	active = row.Term > 0 && !row.Closed
-	if endsInCatalog := to != (segment.Pos{}) && to.Less(segment.Pos{Epoch: c.Epoch, Seq: row.NextSeq}); endsInCatalog {
-		o.Published = true
-		return o, active
-	}
-	return r.confirmed(ctx, o, row, stream), active
-}
-
-// recordedOrigin returns no row if this process serves the chain, or the catalog fails.
-func (r *Reader) recordedOrigin(ctx context.Context, c segment.Chain) (Origin, *catalog.ChainRow) {
+// chainOrigin returns the origin of a chain's rows. active means that the chain has had a writer and
+// is not closed. If the catalog fails, rows may be missing.
+func (r *Reader) chainOrigin(ctx context.Context, c segment.Chain, check endCheck) (_ Origin, active bool) {
 	if log := r.LogOf(c); log.Serves(ctx) { // a stopped log may have a successor
-		return Origin{Chain: c, Term: log.Term}, nil
+		return Origin{Chain: c, Term: log.Term}, true
 	}
 	row, err := r.Catalog.Chain(ctx, c)
 	if err != nil {
-		return Origin{Chain: c, Err: err}, nil
+		return Origin{Chain: c, Err: err}, false
 	}
 	row.Chain = c
-	return r.RecordedOriginOf(ctx, &row), &row
-}
-
-// OriginOf is ChainOrigin for a chain that this process does not serve.
-func (r *Reader) OriginOf(ctx context.Context, row *catalog.ChainRow) Origin {
-	return r.confirmed(ctx, r.RecordedOriginOf(ctx, row), row, "")
-}
-
-// confirmed makes a read need the owner, as for local rows, unless the end of its chain can be confirmed.
-func (r *Reader) confirmed(ctx context.Context, o Origin, row *catalog.ChainRow, stream string) Origin {
-	if !o.Complete() {
-		return o
+	o := r.recordedOriginOf(ctx, &row)
+	switch {
+	case endsBeforeSlots(check.to, &row):
+		o.Published = true
+	case o.Complete() && !check.skip:
+		o.noteEnd(r.ConfirmEnd(ctx, &row, check.stream))
 	}
-	if o.Unconfirmed = r.ConfirmEnd(ctx, row, stream); o.Unconfirmed != nil {
-		o.Published, o.NoLocalRows = false, false
-	}
-	return o
+	return o, row.Term > 0 && !row.Closed
 }
 
-// RecordedOriginOf is RecordedOrigin for a chain that this process does not serve.
-func (r *Reader) RecordedOriginOf(ctx context.Context, row *catalog.ChainRow) Origin {
+// OriginsOf is ChainOrigin for chains that this process does not serve.
+func (r *Reader) OriginsOf(ctx context.Context, rows []catalog.ChainRow) []Origin {
+	origins := make([]Origin, len(rows))
+	needEnd := slices.Clone(rows)
+	for i := range rows {
+		if origins[i] = r.recordedOriginOf(ctx, &rows[i]); !origins[i].Complete() {
+			needEnd[i] = catalog.ChainRow{} // its owner is needed anyway
+		}
+	}
+	for i, err := range r.ConfirmEnds(ctx, needEnd) {
+		origins[i].noteEnd(err)
+	}
+	return origins
+}
+
+// noteEnd takes the result of ConfirmEnd. After a failure the read needs the owner, as for local rows.
+func (o *Origin) noteEnd(err error) {
+	if err != nil {
+		o.Unconfirmed, o.Published, o.NoLocalRows = err, false, false
+	}
+}
+
+func (r *Reader) recordedOriginOf(ctx context.Context, row *catalog.ChainRow) Origin {
 	if row.Closed {
 		return Origin{Chain: row.Chain, Published: true, Indexed: r.Indexed}
 	}

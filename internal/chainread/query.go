@@ -52,6 +52,8 @@ type Query struct {
 	SkipDeleted, SkipLost bool
 	// Raw includes the rows of open and aborted transactions, and ignores losses that have no mark.
 	Raw bool
+	// EndConfirmed means that Reader.ConfirmEnd has succeeded for the chain since the request began.
+	EndConfirmed bool
 	// Shared means that other reads probably want the same few rows of the stream.
 	Shared bool
 	// TermIn gives the published rows of an epoch a term for their tokens. The default is that of Origin.

@@ -153,6 +153,11 @@ func Failed(err error) iter.Seq2[Row, error] {
 // incomplete. It returns errStop if the range is empty.
 func (v *View) prepare(ctx context.Context, q *Query) error {
 	q.prepared = true
+	if !q.Raw {
+		if err := v.confirmPublished(ctx, q); err != nil {
+			return err
+		}
+	}
 	if q.FromEnd {
 		end, err := v.SeekEnd(ctx, q.Stream, &q.Range, false)
 		if err != nil {

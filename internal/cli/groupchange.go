@@ -133,7 +133,7 @@ func (a *kafkaCommands) withCoordinator(ctx context.Context, tg target, name str
 		}
 		var unasked, refusal error
 		tried := map[string]bool{"": true}
-		for _, o := range append([]broker.Origin{via.Session.Origin(ctx, name)}, others...) {
+		for _, o := range append([]broker.Origin{via.Session.RecordedOrigin(ctx, name)}, others...) {
 			if o.Leased && !tried[o.Owner] {
 				served, err := via.Admin(ctx, o.Owner, f)
 				if served {

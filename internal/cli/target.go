@@ -163,7 +163,7 @@ func (a *app) withWriter(ctx context.Context, tg target, mode node.Mode, stream 
 // because it has the unpublished rows. If it cannot be asked, f runs on the catalog.
 func (a *rowCommands) withStreamOwner(ctx context.Context, tg target, stream string, f request) error {
 	return a.withRoute(ctx, tg, node.ModeWrite, f, func(via *route) error {
-		o := via.Session.Origin(ctx, stream)
+		o := via.Session.RecordedOrigin(ctx, stream)
 		if !o.Leased || o.Owner == "" {
 			return f.on(via.Local())
 		}

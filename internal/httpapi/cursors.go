@@ -54,7 +54,7 @@ func (s *server) pullCursor(w http.ResponseWriter, r *http.Request) {
 		s.fail(w, r, err)
 		return
 	}
-	setOrigin(w, session.Origin(r.Context(), r.PathValue("stream")))
+	setOrigin(w, session.RecordedOrigin(r.Context(), r.PathValue("stream")))
 	s.stream(w, r, session, session.PullCursor(r.Context(), cursorOf(r), rows, wait), true)
 }
 

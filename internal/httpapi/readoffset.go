@@ -62,7 +62,7 @@ func (s *server) startAtOffset(w http.ResponseWriter, r *http.Request, session *
 	defer release()
 	b.From, err = s.Stack.Topics.For(session).StartAtOffset(ctx, stream, offset)
 	if errors.Is(err, broker.ErrUnpublished) {
-		setOrigin(w, session.Origin(ctx, stream))
+		setOrigin(w, session.RecordedOrigin(ctx, stream))
 	}
 	return err
 }

@@ -99,7 +99,7 @@ func (r *Router) Writer(ctx context.Context, stream string) (address string, lim
 	}
 	var origins []broker.Origin
 	if stream != "" {
-		origins = append(origins, r.Session.Origin(ctx, stream))
+		origins = append(origins, r.Session.RecordedOrigin(ctx, stream))
 	} else if origins, err = r.Session.Incomplete(ctx); err != nil {
 		return "", false, err
 	}

@@ -164,6 +164,8 @@ type Writer struct {
 	Log    *localtier.Writer
 	dead   atomic.Bool
 	Stop   func()
+	// NoCatalog cuts the writer off from the catalog.
+	NoCatalog atomic.Bool
 }
 
 // Task is background work that ends before its writer closes.
@@ -175,7 +177,7 @@ func (x *Site) Start(serve func(*node.Node, *localtier.Writer, catalog.Topology)
 	x.started++
 	w, top := &Writer{x: x}, x.Newest()
 	w.shards = top.Shards
-	n := x.Node(&w.dead)
+	n := x.Node(&w.NoCatalog)
 	n.Dir = cmp.Or(x.NextDir, n.Dir)
 	w.Dir, x.NextDir = n.Dir, ""
 	o := n.WriterOptions(top)
@@ -207,6 +209,7 @@ func (x *Site) Start(serve func(*node.Node, *localtier.Writer, catalog.Topology)
 
 func (w *Writer) Kill() {
 	w.dead.Store(true)
+	w.NoCatalog.Store(true)
 	w.Stop()
 }
 

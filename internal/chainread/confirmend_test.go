@@ -1,0 +1,143 @@
+package chainread_test
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/harness/memory"
+	"github.com/strandline/strandline/internal/harness/sitetest"
+	"github.com/strandline/strandline/internal/httpapi"
+	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/segment"
+)
+
+// withStoredRows publishes "a", and then cuts the owner off from the catalog and appends each payload in a slot of its own.
+func withStoredRows(t *testing.T, payloads []string, test func(*testing.T, *deployment)) {
+	sitetest.Run(t, 1, func(t *testing.T, x *sitetest.Site) {
+		x.Cat = memory.Separate(x.Cat)
+		d := deploy(x, localtier.AckMirrored)
+		d.publish("a")
+		d.writer.NoCatalog.Store(len(payloads) > 0)
+		defer d.writer.NoCatalog.Store(false)
+		for _, payload := range payloads {
+			d.append(payload)
+		}
+		test(t, d)
+	})
+}
+
+func listStreams(q broker.StreamQuery) func(context.Context, *broker.Session) rows {
+	return func(ctx context.Context, s *broker.Session) rows {
+		return func(yield func(broker.Row, error) bool) {
+			if _, err := s.Streams(ctx, q, func(*broker.Stream) error { return nil }); err != nil {
+				yield(broker.Row{}, err)
+			}
+		}
+	}
+}
+
+func finiteReads() map[string]func(context.Context, *broker.Session) rows {
+	reads := map[string]func(context.Context, *broker.Session) rows{
+		"published stream": readStream(broker.Range{Published: true}),
+		"published tail":   readStream(broker.Range{Published: true, FromEnd: true, Tail: 3}),
+		"published prefix": readPrefix(broker.PrefixRead{Prefix: prefix, Published: true}),
+	}
+	for name, kind := range kinds {
+		if !kind.waits && !kind.forwarded && !kind.searches {
+			reads[name] = kind.read
+		}
+	}
+	return reads
+}
+
+func TestNoFiniteReadEndsBeforeStoredRows(t *testing.T) {
+	for _, payloads := range [][]string{{"b c"}, {"b", "c"}} {
+		withStoredRows(t, payloads, func(t *testing.T, d *deployment) {
+			reader, reads := d.command(&httpapi.Remote{Transport: refused{}}), finiteReads()
+			reads["listing"], reads["published listing"] = listStreams(broker.StreamQuery{}), listStreams(broker.StreamQuery{Published: true})
+			var reading sync.WaitGroup
+			for name, read := range reads {
+				reading.Go(func() {
+					if got, err := collect(t, reader, read); !errors.Is(err, catalog.ErrUnavailable) || errors.Is(err, catalog.ErrRolledBack) {
+						t.Errorf("%s: got %q and %v, want a retriable error", name, got, err)
+					}
+				})
+			}
+			reading.Wait()
+		})
+	}
+}
+
+func TestFiniteReadsWaitForStoredRows(t *testing.T) {
+	withStoredRows(t, []string{"b", "c"}, func(t *testing.T, d *deployment) {
+		reader := d.command(nil)
+		var reading sync.WaitGroup
+		for name, read := range finiteReads() {
+			reading.Go(func() {
+				if got, err := collect(t, reader, read); got != "a b c" || err != nil {
+					t.Errorf("%s: got %q and %v", name, got, err)
+				}
+			})
+		}
+		time.Sleep(time.Second)
+		d.writer.NoCatalog.Store(false)
+		reading.Wait()
+	})
+}
+
+func TestStoredRowsDelayNoReadThatEndsBeforeThem(t *testing.T) {
+	withStoredRows(t, []string{"b", "c"}, func(t *testing.T, d *deployment) {
+		if got, err := collect(t, d.command(nil), readStream(broker.Range{To: segment.Pos{Epoch: 1, Seq: 1}})); got != "a" || err != nil {
+			t.Errorf("got %q and %v", got, err)
+		}
+	})
+}
+
+func TestConfirmingAnEndCostsOneGet(t *testing.T) {
+	withStoredRows(t, nil, func(t *testing.T, d *deployment) {
+		reader := d.command(nil)
+		gets := func(b *broker.Broker) int64 {
+			before := d.Gets.Load()
+			if origin := b.As(broker.Caller{}).Origin(d.Counted(), stream); !origin.Complete() {
+				t.Errorf("got the origin %+v", origin)
+			}
+			return d.Gets.Load() - before
+		}
+		if elsewhere, again, atOwner := gets(reader), gets(reader), gets(d.owner); elsewhere != 1 || again != 1 || atOwner != 0 {
+			t.Errorf("got %d GETs, then %d, and %d at the owner, want 1, 1 and 0", elsewhere, again, atOwner)
+		}
+		d.GetDelay.Store(int64(50 * time.Millisecond))
+		before := d.Gets.Load()
+		var reading sync.WaitGroup
+		for range 100 {
+			reading.Go(func() { gets(reader) })
+		}
+		if reading.Wait(); d.Gets.Load()-before > 2 {
+			t.Errorf("100 concurrent reads made %d GETs, want them to share two", d.Gets.Load()-before)
+		}
+		d.writer.Stop()
+		if n := gets(reader); n != 0 {
+			t.Errorf("got %d GETs after a clean stop", n)
+		}
+	})
+}
+
+func TestAFollowMakesNoProbe(t *testing.T) {
+	withStoredRows(t, nil, func(t *testing.T, d *deployment) {
+		ctx, cancel := context.WithTimeout(d.Counted(), time.Minute)
+		defer cancel()
+		for row, err := range d.command(nil).As(broker.Caller{}).FollowRows(ctx, stream, broker.Range{From: segment.Pos{Epoch: 1, Seq: 2}}, func(broker.Start) {}) {
+			if ctx.Err() == nil {
+				t.Errorf("got %+v and %v", row, err)
+			}
+		}
+		if n := d.Gets.Load(); n != 0 {
+			t.Errorf("an idle follow made %d GETs", n)
+		}
+	})
+}
