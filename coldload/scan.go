@@ -26,6 +26,9 @@ type ShardRow struct {
 	Term segment.Term // as in Row
 }
 
+// Pos is the row's position in its stream.
+func (r *ShardRow) Pos() segment.Pos { return segment.Pos{Epoch: r.Epoch, Seq: r.Seq} }
+
 // Scan yields the rows of a whole chain from a seq on, in seq order, each once,
 // up to what is absorbed or mirrored when the scan gets there. The zero from is the first row
 // above the chain's watermark; an explicit one at or below it is ErrTrimmed.

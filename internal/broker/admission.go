@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/localtier"
 )
@@ -96,7 +97,7 @@ func (a *Append) settleCharge(res *localtier.Result, err error) {
 		a.account.CountAppended(a.bytes())
 		return
 	}
-	if storedNothing := err == nil || Rejected(err) || IsAny(err, localtier.ErrCondition, localtier.ErrSequence); storedNothing {
+	if storedNothing := err == nil || Rejected(err) || chainread.IsAny(err, localtier.ErrCondition, localtier.ErrSequence); storedNothing {
 		a.refund()
 	}
 }

@@ -271,7 +271,7 @@ func (s *Session) ResetCursor(ctx context.Context, id streamops.CursorID, to Pos
 	}
 	next, err = s.streams.ResetCursor(ctx, id, to.Pos)
 	err = s.record(ctx, event{eventCursorReset, id.Stream, fmt.Sprintf("cursor %q reset to %s", id.Name, next)}, err)
-	if paused == nil && IsAny(err, catalog.ErrBeyondTip, catalog.ErrNotFound) {
+	if paused == nil && chainread.IsAny(err, catalog.ErrBeyondTip, catalog.ErrNotFound) {
 		err = cmp.Or(s.checkAbsorbed(ctx, id.Stream), err)
 	}
 	if errors.Is(err, catalog.ErrNotFound) {

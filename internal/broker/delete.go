@@ -94,7 +94,7 @@ func (s *Session) Trim(ctx context.Context, stream string, below Position, o Del
 		if out.Unchanged {
 			return err
 		}
-		mayHaveTrimmed = mayHaveTrimmed || !IsAny(err, catalog.ErrBeyondTip, catalog.ErrNotFound)
+		mayHaveTrimmed = mayHaveTrimmed || !chainread.IsAny(err, catalog.ErrBeyondTip, catalog.ErrNotFound)
 		return change.note(err)
 	})
 	change.finish(ctx)
@@ -148,7 +148,7 @@ func (s *Session) TrimBefore(ctx context.Context, stream string, t time.Time, o 
 		if out.Unchanged {
 			return err
 		}
-		mayHaveTrimmed = mayHaveTrimmed || err == nil || IsAny(err, catalog.ErrSessionEnded, catalog.ErrAmbiguous)
+		mayHaveTrimmed = mayHaveTrimmed || err == nil || chainread.IsAny(err, catalog.ErrSessionEnded, catalog.ErrAmbiguous)
 		return change.note(err)
 	})
 	change.finish(ctx)

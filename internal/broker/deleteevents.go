@@ -136,7 +136,10 @@ type streamSet struct {
 }
 
 func (s streamSet) has(name string) bool {
-	return name == s.name || s.isPrefix && strings.HasPrefix(name, s.name)
+	if s.isPrefix {
+		return strings.HasPrefix(name, s.name)
+	}
+	return name == s.name
 }
 
 func (s streamSet) overlaps(other streamSet) bool { return s.has(other.name) || other.has(s.name) }
@@ -156,7 +159,8 @@ func (d *ListedDelete) streams(topics topic.Prefix) (_ streamSet, named bool) {
 	case d.Kind == EventTopicDelete:
 		return streamSet{topics.Streams(d.Name), true}, true
 	}
-	return streamSet{d.Name, d.Kind == eventDeletePrefix || d.Kind == streamops.IdleEvent}, true
+	isPrefix := d.Kind == eventDeletePrefix || d.Kind == streamops.IdleEvent
+	return streamSet{d.Name, isPrefix}, true
 }
 
 // receiptKind is for a purge.
@@ -195,6 +199,8 @@ func (b *Broker) deletedWithin(ctx context.Context, stream string, ago time.Dura
 		byName := e.Kind == eventDelete && e.Subject == stream
 		byPrefix := e.Kind == eventDeletePrefix && strings.HasPrefix(stream, e.Subject)
 		byRule := e.Kind == streamops.IdleEvent && rule.Idle && e.Subject == rule.Prefix
-		return (byName || byPrefix || byRule) && now.Sub(e.Time) <= ago
+		coversStream := byName || byPrefix || byRule
+		isRecent := now.Sub(e.Time) <= ago
+		return coversStream && isRecent
 	}), err
 }

@@ -39,7 +39,7 @@ func (b *Broker) DeleteIdleStreams(ctx context.Context) error {
 		if last.Streams > 0 {
 			b.opts.Logger.InfoContext(ctx, "deleted idle streams", "streams", last.Streams)
 		}
-		retriesItself := errors.Is(err, catalog.ErrUnavailable) || IsAny(err, errShardMoved, catalog.ErrOwnerChanged) || chainread.Moved(err)
+		retriesItself := errors.Is(err, catalog.ErrUnavailable) || chainread.IsAny(err, errShardMoved, catalog.ErrOwnerChanged) || chainread.Moved(err)
 		if retriesItself {
 			return nil // the lease renewal reports an outage, and the next owner finds the requests
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/base/wakeup"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -122,7 +123,7 @@ func (t *takeovers) take(ctx context.Context, top catalog.Topology, holders []ho
 		ctx := wakeup.Of(ctx).Start(ctx, "take "+h.chain.String())
 		g.Go(func() (err error) {
 			releases[i], err = localtier.TakeChain(ctx, s.parts.WriterOptions(top), h.chain.Shard, h.term)
-			if replacedByAnother := IsAny(err, localtier.ErrHeld, localtier.ErrChainClosed); replacedByAnother {
+			if replacedByAnother := chainread.IsAny(err, localtier.ErrHeld, localtier.ErrChainClosed); replacedByAnother {
 				return nil
 			}
 			return err

@@ -6,6 +6,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -67,7 +68,7 @@ func (b *Broker) hasLiveRows(ctx context.Context, old *catalog.ChainRow) (bool, 
 		return true, nil
 	}
 	found, err := b.findLiveRow(ctx, old.Chain)
-	if IsAny(err, coldload.ErrLost, coldload.ErrCorrupt) {
+	if chainread.IsAny(err, coldload.ErrLost, coldload.ErrCorrupt) {
 		return true, nil // a scan must report those rows
 	}
 	if err != nil {

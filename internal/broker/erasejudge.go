@@ -151,7 +151,7 @@ func (e *erasing) checkReviewed(ctx context.Context) error {
 	}
 	search := e.found.AddTo(e.commit.Search)
 	err := erasure.CheckReview(ctx, e.State(), &e.commit.Request, &search)
-	if IsAny(err, erasure.ErrOtherSearch, erasure.ErrNotListed) {
+	if chainread.IsAny(err, erasure.ErrOtherSearch, erasure.ErrNotListed) {
 		return fmt.Errorf("%w: %w, so nothing was changed; send the request without the review, and review the rows that it lists", ErrInvalid, err)
 	}
 	return err

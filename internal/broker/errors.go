@@ -66,11 +66,5 @@ func Rejected(err error) bool {
 	if failed, ok := errors.AsType[*UnreachableError](err); ok {
 		return failed.Undelivered
 	}
-	return chainread.Moved(err) || IsAny(err, ErrBusy, access.ErrOverQuota, localtier.ErrBackpressure, localtier.ErrDiskFull, wal.ErrBackpressure, wal.ErrFull)
+	return chainread.Moved(err) || chainread.IsAny(err, ErrBusy, access.ErrOverQuota, localtier.ErrBackpressure, localtier.ErrDiskFull, wal.ErrBackpressure, wal.ErrFull)
 }
-
-// IsOutage reports whether the catalog or the bucket did not respond.
-func IsOutage(err error) bool { return chainread.IsOutage(err) }
-
-// IsAny reports whether err matches one of the kinds.
-func IsAny(err error, kinds ...error) bool { return chainread.IsAny(err, kinds...) }

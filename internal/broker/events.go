@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/objstore"
 )
 
@@ -43,7 +44,7 @@ func (s *Session) record(ctx context.Context, e event, changeErr error) error {
 
 // mayHaveApplied reports whether a change can have taken effect despite its error.
 func mayHaveApplied(err error) bool {
-	return IsAny(err, catalog.ErrAmbiguous, objstore.ErrAmbiguous, objstore.ErrUnavailable, context.Canceled, context.DeadlineExceeded)
+	return chainread.IsAny(err, catalog.ErrAmbiguous, objstore.ErrAmbiguous, objstore.ErrUnavailable, context.Canceled, context.DeadlineExceeded)
 }
 
 // RecordEvents stores the events of the changes that succeeded or may have. It also runs after the

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/mirror/mirrortable"
 )
 
@@ -39,7 +40,7 @@ var ErrMirroredRows = errors.New("its writer or a failover must first publish th
 
 // Is matches ErrMirroredRows and ErrAwaitsTakeover. Other causes stay hidden, because they describe another process.
 func (e *UnreachableError) Is(target error) bool {
-	return IsAny(target, ErrMirroredRows, ErrAwaitsTakeover) && errors.Is(e.Cause, target)
+	return chainread.IsAny(target, ErrMirroredRows, ErrAwaitsTakeover) && errors.Is(e.Cause, target)
 }
 
 // checkAbsorbed fails if a stream has mirrored rows.

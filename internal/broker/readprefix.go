@@ -77,9 +77,9 @@ type prefixRead struct {
 	lastEpoch segment.Epoch // no later one is read
 
 	// begun has the streams with a yielded row.
-	begun   map[string]*streamProgress
-	latest  *streamProgress // of the last call of Advance, which saves most lookups
-	unasked chainread.Unasked
+	begun         map[string]*streamProgress
+	latest        *streamProgress // of the last call of Advance, which saves most lookups
+	missingOwners chainread.MissingOwners
 
 	ahead   *selection.Ahead // nil unless all chains are read to their ends
 	resumer Resumer          // nil except in ResumePrefix
@@ -192,7 +192,7 @@ func (r *prefixRead) run(ctx context.Context) error {
 			}
 		}
 	}
-	return cmp.Or(err, r.unasked.Err())
+	return cmp.Or(err, r.missingOwners.Err())
 }
 
 // Ahead implements selection.Series.
@@ -297,7 +297,7 @@ func (r *prefixRead) query(from segment.Seq) chainread.Query {
 		Range: Range{From: segment.Pos{Epoch: r.chain.Epoch, Seq: from}, Since: r.q.Since, Until: r.q.Until, Filter: r.q.Filter, Published: r.q.Published},
 		Prefix: &chainread.Prefix{
 			Name: r.q.Prefix, Has: func(stream string) bool { return r.Has(stream) && !r.held[stream] },
-			Scan: r, PublishedRead: true, Unreachable: r.unasked.Unreachable,
+			Scan: r, PublishedRead: true, Unreachable: r.missingOwners.Unreachable,
 		},
 	}
 }
@@ -326,7 +326,7 @@ func (r *prefixRead) readPublished(ctx context.Context, from, to segment.Seq) er
 
 // readRecent reads the rest of an open chain. If its owner cannot be asked, the other chains are still read.
 func (r *prefixRead) readRecent(ctx context.Context, from segment.Seq) error {
-	return r.unasked.Note(r.view.NewRead(r.query(from)).Run(ctx, r.deliver))
+	return r.missingOwners.Note(r.view.NewRead(r.query(from)).Run(ctx, r.deliver))
 }
 
 // hold ends a stream at an open transaction.

@@ -42,7 +42,7 @@ func (s *Session) RecentRows(ctx context.Context, q PrefixRead) (Recent, error) 
 				return err
 			}
 		}
-		recent.Unknown = r.unasked.Shards
+		recent.Unknown = r.missingOwners.Shards
 		return nil
 	})
 	for row, err := range rows {
@@ -63,7 +63,7 @@ func (r *prefixRead) readUnpublished(ctx context.Context, row *catalog.ChainRow,
 	}
 	changedMeanwhile := errors.Is(err, catalog.ErrForked) || errors.Is(err, coldload.ErrTrimmed) || errors.Is(err, coldload.ErrDeleted)
 	if changedMeanwhile {
-		r.unasked.Shards = append(r.unasked.Shards, row.Shard)
+		r.missingOwners.Shards = append(r.missingOwners.Shards, row.Shard)
 		return nil
 	}
 	return err

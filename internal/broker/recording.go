@@ -5,6 +5,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/dbsession"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/streams/erasure"
@@ -44,7 +45,7 @@ func (r *Recording) Finish(ctx context.Context, changes ...Outcome) {
 	for _, c := range changes {
 		row := r.session.eventRow(c)
 		stored := r.recorder.Stored(row)
-		undone := stored && IsAny(c.Err, journal.ErrUndone, catalog.ErrSessionEnded)
+		undone := stored && chainread.IsAny(c.Err, journal.ErrUndone, catalog.ErrSessionEnded)
 		switch {
 		case undone, !stored && mayHaveApplied(c.Err):
 			row.Detail += doubtSuffix

@@ -132,8 +132,8 @@ func TestTimeLimitOfAPrefixReadsWaitForOwners(t *testing.T) {
 		}
 		b.rows = b.newRowReader()
 		r := &prefixRead{view: b.As(Caller{}).view(), chain: segment.Chain{Epoch: 1}}
-		if err := r.readRecent(t.Context(), 1); err != nil || len(r.unasked.Shards) != 1 {
-			t.Errorf("skipped the shards %v: %v", r.unasked.Shards, err)
+		if err := r.readRecent(t.Context(), 1); err != nil || len(r.missingOwners.Shards) != 1 {
+			t.Errorf("skipped the shards %v: %v", r.missingOwners.Shards, err)
 		}
 		return owner.arrived
 	})

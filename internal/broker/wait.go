@@ -71,7 +71,7 @@ func (w waitingPull) pullOnce(ctx context.Context, yield func(Row, error) bool) 
 	return yielded
 }
 
-// awaitRows reports whether to pull again. Without the shard, a writer gives up after one polling
+// awaitRows reports whether to pull again. Without the shard, a writer stops waiting after one polling
 // interval, so that the next request finds the shard's owner as soon as there is one.
 func (w waitingPull) awaitRows(ctx context.Context, arrivals *chainread.Arrivals) bool {
 	open := w.open.Transaction

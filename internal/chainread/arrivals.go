@@ -47,14 +47,17 @@ func (a *Arrivals) Await(ctx context.Context, onePoll bool) bool {
 	tips := &a.reader.tips
 	for began, _ := tips.turn(a.of); ; {
 		tail, from := a.mirrored.tail(ctx, a.reader.NewestChain(a.of)), a.unseen
-		if a.unseen = tail.next; tail.mayHave(a.of.Stream, from) {
+		a.unseen = tail.next
+		if tail.mayHave(a.of.Stream, from) {
 			return true
 		}
 		turn, left := tips.turn(a.of)
 		isDue := turn != began
 		if isDue || tail.absorbPoll != 0 {
 			now, err := tips.get(ctx, a.of, tail.absorbPoll)
-			if mustReportFailure := err != nil && isDue; now != a.seen || mustReportFailure {
+			hasChanged := now != a.seen
+			mustReportFailure := err != nil && isDue
+			if hasChanged || mustReportFailure {
 				a.seen = now
 				return true
 			}

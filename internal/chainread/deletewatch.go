@@ -14,7 +14,7 @@ import (
 )
 
 // A follow ends when its stream is deleted, even if it has missed no row. Every delete
-// runs at the shard's owner, if there is one, which tells its followers before the stream can be appended
+// runs at the shard's owner, if there is one, which notifies its followers before the stream can be appended
 // to again. A writer that relays them passes that on. All others see the delete in their polls of the tip.
 
 // deleteWatches has the watches of one process.
@@ -48,7 +48,8 @@ func (r *Reader) WatchDeletes(ctx context.Context, stream string, seen segment.P
 	w.known, w.started = seen, true
 	// A poll that began earlier can still announce the delete of an older stream of this name.
 	hasNewerRows := !st.Deleted && streamTip(&st).hasRows()
-	if deletedEarlier := st.Deleted && seen == (segment.Pos{}); deletedEarlier || hasNewerRows {
+	deletedEarlier := st.Deleted && seen == (segment.Pos{})
+	if deletedEarlier || hasNewerRows {
 		w.known = segment.Later(seen, st.LiveFrom)
 	}
 	w.noteDelete(deletedBefore(&st))
@@ -116,7 +117,7 @@ func (ws *deleteWatches) watched(selects func(stream string) bool) (streams []st
 	return streams
 }
 
-// AnnounceDeletes is called after each attempt to delete some streams, before their appends resume. It asks the
+// AnnounceDeletes is called after each attempt to delete some streams, before their appends resume. It queries the
 // catalog, because an attempt that failed may have committed. Without followers it makes no query.
 func (r *Reader) AnnounceDeletes(ctx context.Context, selects func(stream string) bool) {
 	ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), r.Delays().ForCatalog(tipTime))

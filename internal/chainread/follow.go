@@ -67,8 +67,8 @@ type following struct {
 	started time.Time    // of this round
 	keptUp  bool         // with the bucket, in the last round
 
-	log      logID     // the log that the position is in, if the read has entered one
-	askAfter time.Time // when it may ask another writer again
+	log          logID     // the log that the position is in, if the read has entered one
+	requestAfter time.Time // when it may query another writer again
 
 	mirrored   *mirrorWatch
 	releaseTip func()
@@ -172,7 +172,7 @@ func (f *following) progressIn(state FollowState) Progress {
 // reach records that no row is left before a position, in a term's history or else the published one.
 func (f *following) reach(term segment.Term, next segment.Pos) {
 	if !next.Less(f.next) {
-		f.advanced, f.next, f.last = true, next, segment.Token{Epoch: next.Epoch, Term: term, Seq: next.Seq - 1}
+		f.advanceTo(term, next)
 	}
 }
 

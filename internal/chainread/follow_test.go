@@ -196,7 +196,7 @@ func TestFollowerPassesTheExpiryOfOtherStreams(t *testing.T) {
 		d.expirePublished()
 		rest := broker.Range{From: seen.Next(), Resumed: true}
 		var followers []*follower
-		for _, b := range []*broker.Broker{d.owner, d.askingOwner(), d.command(nil)} {
+		for _, b := range []*broker.Broker{d.owner, d.queryingOwner(), d.command(nil)} {
 			followers = append(followers, d.follow(b.As(broker.Caller{}), rest))
 		}
 		d.publish("a")
@@ -252,7 +252,7 @@ func TestFollowerWaitsForAnEpochThatHasNotBegun(t *testing.T) {
 		d := deploy(x, localtier.AckLocal)
 		d.append("x x")
 		future := broker.Range{From: segment.Pos{Epoch: 2, Seq: 1}}
-		for _, b := range []*broker.Broker{d.owner, d.askingOwner()} {
+		for _, b := range []*broker.Broker{d.owner, d.queryingOwner()} {
 			d.follow(b.As(broker.Caller{}), future).expect(t, "", nil)
 		}
 	})
@@ -266,7 +266,7 @@ func TestSlowFollowerGetsNoRowThatWasErasedMeanwhile(t *testing.T) {
 				d.append("a")
 				b := d.owner
 				if through == "relay" {
-					b = d.askingOwner()
+					b = d.queryingOwner()
 				}
 				next, stop := iter.Pull2(b.As(broker.Caller{}).FollowRows(t.Context(), stream, broker.Range{}, func(broker.Start) {}))
 				defer stop()

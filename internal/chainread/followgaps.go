@@ -58,7 +58,8 @@ func (f *following) watchedThroughout(ctx context.Context) (bool, error) {
 func (f *following) checkAbsent(ctx context.Context) error {
 	w := &f.watch
 	w.longest = w.pause()
-	if justChecked := w.checked == f.next && w.longest < recheckAfter; justChecked || f.atStart() {
+	justChecked := w.checked == f.next && w.longest < recheckAfter
+	if justChecked || f.atStart() {
 		return nil
 	}
 	next, err := forgotten.SkipGap(ctx, f.view.Catalog, f.q.Stream, f.next, nil)
@@ -77,7 +78,7 @@ func (f *following) checkAbsent(ctx context.Context) error {
 // skipTrim takes the error of a source whose next rows are gone. It moves past them if none was to be delivered.
 func (f *following) skipTrim(ctx context.Context, gone error) error {
 	if f.atStart() {
-		return f.skipTo(firstAfter(gone, f.next.Epoch), gone)
+		return f.skipTo(firstRemaining(gone, f.next.Epoch), gone)
 	}
 	if f.q.Stream == "" { // every expired row of a chain should have been delivered
 		return gone
@@ -102,17 +103,6 @@ func (f *following) skipTo(next segment.Pos, gone error) error {
 	return nil
 }
 
-// firstAfter returns the first position that an error reports to remain, or zero.
-func firstAfter(gone error, epoch segment.Epoch) segment.Pos {
-	if stream, ok := errors.AsType[*coldload.ReadError](gone); ok {
-		return stream.First
-	}
-	if chain, ok := errors.AsType[*coldload.ScanError](gone); ok {
-		return segment.Pos{Epoch: epoch, Seq: chain.First}
-	}
-	return segment.Pos{}
-}
-
 // afterEmptyTrim returns the stream's first live position if no row was between it and the read's, and otherwise zero.
 // The next ref records the stream's row before its first. If the trim falls within a ref, only the deleted rows themselves show that.
 func (f *following) afterEmptyTrim(ctx context.Context) (none segment.Pos, _ error) {
@@ -121,7 +111,9 @@ func (f *following) afterEmptyTrim(ctx context.Context) (none segment.Pos, _ err
 		return none, err
 	}
 	if len(p.Refs) == 0 {
-		if onlyOtherStreamsExpired := p.Stream.Last.Less(f.next) && !f.next.Less(p.Stream.LiveFrom); onlyOtherStreamsExpired {
+		pastLastRow := p.Stream.Last.Less(f.next)
+		pastOwnTrim := !f.next.Less(p.Stream.LiveFrom)
+		if pastLastRow && pastOwnTrim { // only other streams' rows have expired
 			return p.LiveFrom, nil
 		}
 		return none, nil
@@ -134,7 +126,9 @@ func (f *following) afterEmptyTrim(ctx context.Context) (none segment.Pos, _ err
 		}
 		return none, nil
 	}
-	if missedRows := first.FirstPos().Less(live) || !first.PrevLast.Less(f.next); missedRows {
+	trimmedWithinRef := first.FirstPos().Less(live)
+	missedEarlierRow := !first.PrevLast.Less(f.next)
+	if trimmedWithinRef || missedEarlierRow {
 		return none, nil
 	}
 	return first.FirstPos(), nil
@@ -148,7 +142,9 @@ func (f *following) observeTip(ctx context.Context, t tip) error {
 	// If a new stream was uploaded between two polls, the delete looks like a trim of all the old rows.
 	w := &f.watch
 	trimmedSince := !w.tipAt.IsZero() && w.tip.liveFrom.Less(t.liveFrom)
-	if mayBeReplaced := trimmedSince && t.hasRows() && !t.liveFrom.Less(segment.Later(w.tip.next, f.delivered.Next())); mayBeReplaced {
+	knownEnd := segment.Later(w.tip.next, f.delivered.Next())
+	hasOnlyNewRows := t.hasRows() && !t.liveFrom.Less(knownEnd)
+	if trimmedSince && hasOnlyNewRows {
 		deleted, err := f.view.DeletedWithin(ctx, f.q.Stream, time.Since(w.tipAt)+f.view.Poll)
 		if err != nil {
 			return err

@@ -146,15 +146,15 @@ func (f *following) enterTerm(ctx context.Context, term segment.Term) error {
 // readOwner delivers the published rows, and follows the rest at another writer.
 func (f *following) readOwner(ctx context.Context, at Origin) error {
 	f.log = logID{}
-	if f.next.Epoch > at.Chain.Epoch || time.Now().Before(f.askAfter) {
+	if f.next.Epoch > at.Chain.Epoch || time.Now().Before(f.requestAfter) {
 		return errNotYet
 	}
 	if err := f.readBeforeOwner(ctx); err != nil {
 		return err
 	}
-	asking, cancel := context.WithCancel(ctx)
+	requesting, cancel := context.WithCancel(ctx)
 	defer cancel()
-	up, err := f.ask(asking, cancel, at.Owner)
+	up, err := f.request(requesting, cancel, at.Owner)
 	if err != nil {
 		return ownerFailure{err}
 	}
@@ -182,16 +182,16 @@ func (f *following) readOwner(ctx context.Context, at Origin) error {
 	return f.relay(ctx, up)
 }
 
-// ask sends no token, because the owner would take it for a row of its client's, and report an earlier delete.
-func (f *following) ask(ctx context.Context, cancel func(), owner string) (Upstream, error) {
+// request sends no token, because the owner would take it for a row of its client's, and report an earlier delete.
+func (f *following) request(ctx context.Context, cancel func(), owner string) (Upstream, error) {
 	began := time.Now()
 	defer time.AfterFunc(f.view.Delays().ForBoth(ownerRetry), cancel).Stop()
 	up, err := f.view.Owners.Read(ctx, owner, RemoteRead{Stream: f.q.Stream, Chain: f.chain, Range: Range{From: f.next}, Follow: true})
 	wakeup.Yield(ctx)
-	if f.askAfter = began.Add(ownerRetry); err != nil {
-		// The mirror is not polled during a request, so an owner that is slow to fail is asked less often.
+	if f.requestAfter = began.Add(ownerRetry); err != nil {
+		// The mirror is not polled during a request, so an owner that is slow to fail is queried less often.
 		const pollingShare = 4
-		f.askAfter = f.askAfter.Add(pollingShare * time.Since(began))
+		f.requestAfter = f.requestAfter.Add(pollingShare * time.Since(began))
 	}
 	return up, err
 }

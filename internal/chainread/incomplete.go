@@ -33,35 +33,35 @@ func (r *Reader) UnlessIncomplete(origin Origin, limit int, rows iter.Seq2[Row, 
 	}
 }
 
-// Unasked collects the owners that a read of many chains could not ask, so that it reads the other chains before it fails.
-type Unasked struct {
+// MissingOwners collects the owners that a read of many chains could not query, so that it reads the other chains before it fails.
+type MissingOwners struct {
 	Shards []segment.Shard
 	// Unreachable is for Prefix.Unreachable.
 	Unreachable []string
 }
 
 // Note takes the result of one chain's read. It keeps an *IncompleteError, and returns any other error.
-func (u *Unasked) Note(err error) error {
+func (m *MissingOwners) Note(err error) error {
 	incomplete, ok := errors.AsType[*IncompleteError](err)
 	if !ok {
 		return err
 	}
-	u.Shards = append(u.Shards, incomplete.Shard)
+	m.Shards = append(m.Shards, incomplete.Shard)
 	if incomplete.Unreachable != "" {
-		u.Unreachable = append(u.Unreachable, incomplete.Unreachable)
+		m.Unreachable = append(m.Unreachable, incomplete.Unreachable)
 	}
 	return nil
 }
 
 // Err returns nil if the read is complete, and otherwise an error that matches ErrUnpublished.
-func (u *Unasked) Err() error {
-	if len(u.Shards) == 0 {
+func (m *MissingOwners) Err() error {
+	if len(m.Shards) == 0 {
 		return nil
 	}
-	return OwnersNeeded(u.Shards)
+	return OwnersNeeded(m.Shards)
 }
 
-// OwnersNeeded returns the ErrUnpublished of a request that could not ask the owners of some shards.
+// OwnersNeeded returns the ErrUnpublished of a request that could not query the owners of some shards.
 func OwnersNeeded(shards []segment.Shard) error {
 	return fmt.Errorf("%w: the writers of shards %v could not be asked; see strandline status; %s", ErrUnpublished, shards, WeakerRead)
 }

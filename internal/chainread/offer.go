@@ -58,9 +58,10 @@ func (v *View) rulesOf(q *Query) rules {
 	if content != nil && q.Cursor != nil {
 		content.passed = nil
 	}
+	mayHaveTransactions := q.Stream == "" || MayBePartition(q.Stream)
 	return rules{
 		minTime: b.MinTime(), maxTime: b.MaxTime(), gaps: q.Watcher.IfGaps(), content: content,
-		hidesTransactions: !q.Raw && (q.Stream == "" || MayBePartition(q.Stream)), commits: v.NewCommits(),
+		hidesTransactions: !q.Raw && mayHaveTransactions, commits: v.NewCommits(),
 		selectsAll: q.Prefix == nil || q.Prefix.Has == nil,
 	}
 }
@@ -95,8 +96,10 @@ func (r *Read) refreshOutcomes() {
 // offer takes the next row of a source, and delivers it unless a rule hides it. An error ends the round.
 func (r *Read) offer(ctx context.Context, row *Row) error {
 	wanted := r.minTime <= row.Time && row.Time <= r.maxTime
-	isSelected := r.selectsAll || r.selected && row.Stream == r.stream && r.relayed == nil
-	if isPlain := isSelected && len(row.Txn) == 0 && r.unverified == nil && r.content == nil; !isPlain {
+	continuesSelected := r.selected && row.Stream == r.stream && r.relayed == nil
+	isSelected := r.selectsAll || continuesSelected
+	needsCheck := len(row.Txn) > 0 || r.unverified != nil || r.content != nil
+	if !isSelected || needsCheck {
 		var err error
 		if wanted, err = r.applyRules(ctx, row, wanted); err != nil {
 			r.interrupted = true
@@ -217,13 +220,17 @@ func (r *Read) verify(ctx context.Context) error {
 
 // passTo records that no selected row of the chain is left before a seq, in a term's history or else the published one.
 func (r *Read) passTo(term segment.Term, next segment.Seq) {
-	if next <= r.next.Seq {
-		return
+	if next > r.next.Seq {
+		r.advanceTo(term, segment.Pos{Epoch: r.chain.Epoch, Seq: next})
 	}
-	r.advanced, r.next.Seq = true, next
-	r.last = segment.Token{Epoch: r.chain.Epoch, Term: term, Seq: next - 1}
+}
+
+// advanceTo moves to a position as if the row before it had been omitted.
+func (r *Read) advanceTo(term segment.Term, next segment.Pos) {
+	r.advanced, r.next = true, next
+	r.last = segment.Token{Epoch: next.Epoch, Term: term, Seq: next.Seq - 1}
 	if term == 0 {
-		r.uploaded = next
+		r.uploaded = next.Seq
 	}
 }
 

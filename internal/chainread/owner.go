@@ -59,8 +59,8 @@ func (v *View) recentOwner(ctx context.Context, c segment.Chain) string {
 	return v.Owners.Recent(ctx, c)
 }
 
-// cannotAsk returns why the local rows of a chain cannot be requested from its owner, or nil.
-func (v *View) cannotAsk(o Origin) error {
+// cannotQuery returns why the local rows of a chain cannot be requested from its owner, or nil.
+func (v *View) cannotQuery(o Origin) error {
 	because := func(why string) error { return &IncompleteError{Shard: o.Chain.Shard, why: why} }
 	switch {
 	case o.Err != nil:
@@ -77,10 +77,10 @@ func (v *View) cannotAsk(o Origin) error {
 	return nil
 }
 
-func (r *Read) cannotAsk(o Origin) error {
+func (r *Read) cannotQuery(o Origin) error {
 	view := *r.view
 	view.OwnerFailed = view.OwnerFailed || r.q.Prefix != nil && slices.Contains(r.q.Prefix.Unreachable, o.Owner)
-	return view.cannotAsk(o)
+	return view.cannotQuery(o)
 }
 
 // readBeforeOwner delivers what this process can read of a selection whose last rows only an owner has.

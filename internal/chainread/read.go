@@ -124,7 +124,7 @@ func (v *View) Begin(ctx context.Context, q Query) (Origin, iter.Seq2[Row, error
 	q.ownEnd = v.ownEnd(ctx, q.Origin)
 	if !q.Published && !v.NeedsNoOwner(q.Origin) {
 		mayEndEarly := q.Limit > 0 && !q.FromEnd && q.Filter == nil // the published rows can satisfy a limit
-		if err := v.cannotAsk(q.Origin); err != nil && q.Origin.Err == nil && !mayEndEarly {
+		if err := v.cannotQuery(q.Origin); err != nil && q.Origin.Err == nil && !mayEndEarly {
 			return q.Origin, Failed(err)
 		}
 		q.Origin.Relayed = true
@@ -267,7 +267,7 @@ func (r *Read) chooseOwner(ctx context.Context) Origin {
 	if r.origin == (Origin{}) {
 		r.origin = v.locate(ctx, &r.q)
 	}
-	if r.origin.Term == 0 && (v.NeedsNoOwner(r.origin) || r.cannotAsk(r.origin) != nil) {
+	if r.origin.Term == 0 && (v.NeedsNoOwner(r.origin) || r.cannotQuery(r.origin) != nil) {
 		return Origin{}
 	}
 	return r.origin
@@ -292,7 +292,7 @@ func (r *Read) readWithoutOwner(ctx context.Context, failure error) error {
 	}
 	// A cursor's owner may be about to be replaced after any failure.
 	moved := isCursor || Moved(failure) || r.origin.Owner != tried.Owner
-	hasOwner := r.origin.Term != 0 || r.cannotAsk(r.origin) == nil
+	hasOwner := r.origin.Term != 0 || r.cannotQuery(r.origin) == nil
 	retries := moved && hasOwner && time.Since(r.began) < r.view.HoldLimit()
 	if isCursor || !retries {
 		if err := r.readBeforeOwner(ctx); err != nil {
@@ -329,7 +329,7 @@ func (r *Read) incomplete(tried Origin, failure error) error {
 		return fmt.Errorf("%w: the writer of shard %d cannot be asked, so its newest rows may be missing; retry, or see strandline status", ErrUnpublished, shard)
 	}
 	sameOwnerFailed := failure != nil && !Moved(failure) && r.origin.Owner == tried.Owner
-	if err := r.cannotAsk(r.origin); err != nil && !sameOwnerFailed {
+	if err := r.cannotQuery(r.origin); err != nil && !sameOwnerFailed {
 		return err
 	}
 	err := &IncompleteError{Shard: shard, why: fmt.Sprintf("its writer at %s could not be asked: %v", tried.Owner, failure)}

@@ -84,7 +84,7 @@ var places = map[string]struct {
 	searches bool
 }{
 	"own disk":     {localtier.AckLocal, func(d *deployment) *broker.Broker { return d.owner }, true},
-	"another disk": {localtier.AckLocal, (*deployment).askingOwner, false},
+	"another disk": {localtier.AckLocal, (*deployment).queryingOwner, false},
 	"mirror":       {localtier.AckMirrored, func(d *deployment) *broker.Broker { return d.command(nil) }, false},
 	"bucket":       {localtier.AckLocal, func(d *deployment) *broker.Broker { d.writer.Stop(); return d.command(nil) }, true},
 }
@@ -289,7 +289,7 @@ func (d *deployment) command(remote broker.Remote) *broker.Broker {
 	return b
 }
 
-func (d *deployment) askingOwner() *broker.Broker {
+func (d *deployment) queryingOwner() *broker.Broker {
 	return d.command(&httpapi.Remote{Transport: httpapi.InProcess{Handler: httpapi.Handler(httpapi.Deps{Broker: d.owner})}})
 }
 

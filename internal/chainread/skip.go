@@ -25,17 +25,30 @@ func (r *Read) skipMissing(err error) error {
 
 // afterMissing returns the position that follows the rows which an error reports, if the query skips those.
 func (r *Read) afterMissing(err error) (_ segment.Pos, ok bool) {
-	skipsDeleted := r.q.SkipDeleted && (errors.Is(err, coldload.ErrTrimmed) || errors.Is(err, coldload.ErrDeleted))
+	isDeleted := IsAny(err, coldload.ErrTrimmed, coldload.ErrDeleted)
+	skips := r.q.SkipDeleted && isDeleted
+	next := firstRemaining(err, r.chain.Epoch)
 	if gone, ok := errors.AsType[*coldload.ReadError](err); ok && r.q.Stream != "" {
-		skips := skipsDeleted || r.q.SkipLost && gone.Accepted()
-		return gone.First, skips && r.next.Less(gone.First)
+		skipsLost := r.q.SkipLost && gone.Accepted()
+		return next, (skips || skipsLost) && r.next.Less(next)
 	}
 	if gone, ok := errors.AsType[*coldload.ScanError](err); ok {
 		// r.next can be beyond First in a scan without an order between streams. Its selection.Progress repeats no row.
-		skips := skipsDeleted || r.q.SkipLost && gone.Accepted()
-		return segment.Pos{Epoch: r.chain.Epoch, Seq: gone.First}, skips && r.q.From.Seq < gone.First
+		skipsLost := r.q.SkipLost && gone.Accepted()
+		return next, (skips || skipsLost) && r.q.From.Seq < next.Seq
 	}
 	return segment.Pos{}, false
+}
+
+// firstRemaining returns the first position after the rows that an error reports missing, or zero.
+func firstRemaining(gone error, epoch segment.Epoch) segment.Pos {
+	if stream, ok := errors.AsType[*coldload.ReadError](gone); ok {
+		return stream.First
+	}
+	if chain, ok := errors.AsType[*coldload.ScanError](gone); ok {
+		return segment.Pos{Epoch: epoch, Seq: chain.First}
+	}
+	return segment.Pos{}
 }
 
 // Next returns the first position of a stream that the read has neither delivered nor omitted. Zero is the first live row.

@@ -34,8 +34,8 @@ type recentPlans struct {
 // recentPlan is immutable. Its plan is zero if the catalog lacked the stream.
 type recentPlan struct {
 	catalog.Plan
-	from  segment.Pos
-	asked time.Time
+	from      segment.Pos
+	requested time.Time
 }
 
 // first returns the plan of a stream's first refs from a position on. If the disk has their rows, it
@@ -53,12 +53,12 @@ func (c *recentPlans) first(ctx context.Context, stream string, from, disk segme
 			return p, true, nil
 		}
 	}
-	asked := time.Now()
+	requested := time.Now()
 	p, err := c.catalog.Plan(ctx, catalog.PlanRequest{Stream: stream, From: from, Limit: recentRefs})
 	if err == nil || errors.Is(err, catalog.ErrNotFound) {
-		c.put(stream, &recentPlan{p, from, asked})
+		c.put(stream, &recentPlan{p, from, requested})
 	}
-	p.TTL = max(p.TTL-time.Since(asked), 0)
+	p.TTL = max(p.TTL-time.Since(requested), 0)
 	return p, false, err
 }
 
@@ -72,7 +72,7 @@ func (p *recentPlan) reuse(now *catalog.Plan, from, disk segment.Pos) (_ catalog
 	if !p.needsBucket(disk) {
 		return reused, true
 	}
-	reused.TTL = p.TTL - time.Since(p.asked)
+	reused.TTL = p.TTL - time.Since(p.requested)
 	hasNewRefs := p.Stream.Last != now.Stream.Last
 	return reused, reused.TTL > 0 && !hasNewRefs
 }
@@ -97,7 +97,7 @@ func isAfterPublished(s *catalog.Stream, from segment.Pos) bool {
 // maySpare predicts whether the stream's row will be enough. A wrong guess costs only time.
 func (p *recentPlan) maySpare(from, disk segment.Pos) bool {
 	if p.hasRefFor(from) {
-		return !p.needsBucket(disk) || time.Since(p.asked) < p.TTL
+		return !p.needsBucket(disk) || time.Since(p.requested) < p.TTL
 	}
 	wasAbsent := p.Stream.Name == ""
 	return wasAbsent || isAfterPublished(&p.Stream, from)

@@ -16,6 +16,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -116,7 +117,7 @@ func (a *rowCommands) streamReadCommand(cmd *cobra.Command, r *readFlags, tailFl
 
 // namingOnce drops the operation from an error about deleted rows, which names the stream itself.
 func namingOnce(stream string, err error) error {
-	if !broker.IsAny(err, coldload.ErrDeleted, coldload.ErrTrimmed, client.ErrDeleted, client.ErrTrimmed) {
+	if !chainread.IsAny(err, coldload.ErrDeleted, coldload.ErrTrimmed, client.ErrDeleted, client.ErrTrimmed) {
 		return err
 	}
 	if cause := errors.Unwrap(err); cause != nil && strings.HasPrefix(cause.Error(), fmt.Sprintf("stream %q", stream)) {

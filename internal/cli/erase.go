@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/streams/streamops"
@@ -109,7 +110,7 @@ func (a *deleteCommands) confirmErasure(ctx context.Context, tg target, preview 
 // runErasure reports unchecked rows apart from the errors that have no result.
 func (a *deleteCommands) runErasure(ctx context.Context, tg target, r *eraseRequest) (done client.Erased, unchecked bool, _ error) {
 	withResult := func(result client.Erased, err error) error {
-		done, unchecked = result, broker.IsAny(err, broker.ErrUnchecked, client.ErrUnchecked)
+		done, unchecked = result, chainread.IsAny(err, broker.ErrUnchecked, client.ErrUnchecked)
 		if unchecked {
 			return nil
 		}
@@ -136,7 +137,7 @@ func explainErasure(r *eraseRequest, err error) error {
 	if p, ok := errors.AsType[*client.Problem](err); ok && p.Value != nil {
 		return r.explainValue(p.Value)
 	}
-	if r.Stream != "" && broker.IsAny(err, catalog.ErrNotFound, client.ErrNoStream) && !stillApplies(err) {
+	if r.Stream != "" && chainread.IsAny(err, catalog.ErrNotFound, client.ErrNoStream) && !stillApplies(err) {
 		return fmt.Errorf("%w, or use --topic for a Kafka topic", explainMissing(r.Stream, err))
 	}
 	text := err.Error()

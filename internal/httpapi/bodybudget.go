@@ -11,6 +11,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -67,7 +68,7 @@ var errOverMemoryLimit = errors.New("the request is too large for this server's 
 
 // bodyError blames the sender for a failed read, unless the budget refused it.
 func bodyError(err error) error {
-	if broker.IsAny(err, broker.ErrBusy, errOverMemoryLimit) {
+	if chainread.IsAny(err, broker.ErrBusy, errOverMemoryLimit) {
 		return err
 	}
 	return fmt.Errorf("%w: read the body: %w", broker.ErrInvalid, err)

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/groups"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/kafka/topics"
@@ -77,7 +78,7 @@ func (c *call) onTopic(name string) broker.Target {
 
 func (c *call) authorizedInGroup(requested bool, name string, describeErr error) int32 {
 	switch {
-	case !requested || broker.IsDenied(describeErr) || broker.IsAny(describeErr, groups.ErrNoGroup, groups.ErrGroupName):
+	case !requested || broker.IsDenied(describeErr) || chainread.IsAny(describeErr, groups.ErrNoGroup, groups.ErrGroupName):
 		return notReported
 	case describeErr != nil:
 		return 0

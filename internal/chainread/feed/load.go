@@ -79,7 +79,9 @@ func (l *load) find(f *follower) (_ *page, ok bool) {
 	// A follower from the end of an idle stream is ahead of a load that has seen no row since. It skips any rows in
 	// between, and stays through a takeover or an outage, but not behind a transaction that it would not meet.
 	stays := l == f.load && l.at.State != chainread.Held
-	return nil, l.at.Next.Epoch == pos.Epoch && (stays || l.at.State == chainread.Waiting)
+	isIdle := l.at.State == chainread.Waiting
+	sameEpoch := l.at.Next.Epoch == pos.Epoch
+	return nil, sameEpoch && (stays || isIdle)
 }
 
 // suitsTimeBound rules out a load that lacks rows from a position on, and one that is still reading older rows, which an index would skip.
@@ -87,7 +89,9 @@ func (l *load) suitsTimeBound(pos segment.Pos, minTime int64) bool {
 	if l.allFrom == nil {
 		return minTime == l.minTime
 	}
-	return minTime >= l.minTime || !pos.Less(*l.allFrom)
+	wantsNoOlderRows := minTime >= l.minTime
+	pastOmittedRows := !pos.Less(*l.allFrom)
+	return wantsNoOlderRows || pastOmittedRows
 }
 
 // demand lets the filler continue to a page.

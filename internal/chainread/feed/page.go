@@ -82,5 +82,7 @@ func startsIn(pos, from, first segment.Pos) bool {
 	if from != (segment.Pos{}) {
 		return !pos.Less(from)
 	}
-	return pos == from || first != from && !pos.Less(first)
+	wantsFirstLive := pos == segment.Pos{}
+	knowsFirst := first != segment.Pos{}
+	return wantsFirstLive || knowsFirst && !pos.Less(first)
 }

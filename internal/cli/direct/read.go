@@ -21,9 +21,9 @@ const epochPoll = time.Second
 // Read runs f with a client of this process, which serves it like a writer without a shard: the broker
 // gets unpublished rows from their owners, and forwards the requests of a stream's cursor.
 func (r *Router) Read(ctx context.Context, f func(*client.Client) error) error {
-	remote, asksOwners := r.Session.Options().Remote.(*httpapi.Remote)
+	remote, queriesOwners := r.Session.Options().Remote.(*httpapi.Remote)
 	transport := r.local()
-	if asksOwners {
+	if queriesOwners {
 		if _, err := r.Caller(); err != nil {
 			return err
 		}
@@ -128,8 +128,8 @@ func (r *Router) AtWriter(ctx context.Context, stream string, f func(*client.Cli
 	if address == "" {
 		return r.Read(ctx, f)
 	}
-	const askOnce = -1
-	c, err := r.newClient(address, toWriters{router: r, servesAll: true}, askOnce)
+	const noRetry = -1
+	c, err := r.newClient(address, toWriters{router: r, servesAll: true}, noRetry)
 	if err != nil {
 		return err
 	}

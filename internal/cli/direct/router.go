@@ -15,6 +15,7 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/server/access"
@@ -40,8 +41,8 @@ type Router struct {
 	// WarnLimited reports that a writer has omitted what the token does not cover.
 	WarnLimited func()
 
-	probes  sync.Map                // of *probeResult, by address
-	unasked atomic.Pointer[failure] // see ExplainIncomplete
+	probes      sync.Map                // of *probeResult, by address
+	lastFailure atomic.Pointer[failure] // see ExplainIncomplete
 }
 
 func (r *Router) local() http.RoundTripper {
@@ -106,7 +107,7 @@ func (e CredentialsError) Unwrap() error { return e.Err }
 // evidence that the writer is down.
 func NeedsCredentials(cause error) bool {
 	_, unusable := errors.AsType[CredentialsError](cause)
-	return unusable || broker.IsAny(cause, ErrNeedsToken, client.ErrForbidden)
+	return unusable || chainread.IsAny(cause, ErrNeedsToken, client.ErrForbidden)
 }
 
 // explainUnanswered tells a failed TLS handshake from a writer that does not respond.

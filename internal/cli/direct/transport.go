@@ -12,6 +12,7 @@ import (
 
 	"github.com/strandline/strandline/client"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/localtier"
@@ -41,7 +42,7 @@ func (t toWriters) RoundTrip(req *http.Request) (*http.Response, error) {
 		return resp, nil
 	}
 	if !errors.Is(req.Context().Err(), context.Canceled) {
-		t.router.unasked.Store(&failure{address, err})
+		t.router.lastFailure.Store(&failure{address, err})
 	}
 	if errors.Is(err, localtier.ErrNotOwner) {
 		return nil, err
@@ -146,8 +147,8 @@ type failure struct {
 // ExplainIncomplete adds why a writer could not be asked to an error about its rows. The broker
 // names the cause only for a read of one stream or shard.
 func (r *Router) ExplainIncomplete(err error) error {
-	failed := r.unasked.Load()
-	if failed == nil || !broker.IsAny(err, broker.ErrUnpublished, client.ErrIncomplete) {
+	failed := r.lastFailure.Load()
+	if failed == nil || !chainread.IsAny(err, broker.ErrUnpublished, client.ErrIncomplete) {
 		return err
 	}
 	if _, unusable := r.Caller(); unusable != nil {

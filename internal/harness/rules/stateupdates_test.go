@@ -95,16 +95,16 @@ func TestStateUpdateRuleCatchesViolations(t *testing.T) {
 	other := parseSource(t, "internal/kafka/stored/txn/update.go", "package txn\nfunc Outdated"+predicate)
 	sibling := parseSource(t, "sample/store.go", "package sample\nfunc try() { state.UpdateState(ctx) }\nfunc raced"+predicate)
 	for code, want := range map[string]int{
-		`for { if err := try(); !errors.Is(err, catalog.ErrConflict) { return } }`:         1,
-		`for errors.Is(err, catalog.ErrConflict) { err = try() }`:                          1,
-		`for range 3 { if !broker.IsAny(try(), errOther, catalog.ErrConflict) { break } }`: 1,
-		`for n := range limit { if !txn.Outdated(try(n)) { break } }`:                      1,
-		`for _, page := range pages { for raced(try(page)) {} }`:                           1,
-		`for catalog.KindOf(try()) == catalog.ErrConflict {}`:                              1,
-		`for _, key := range keys { if errors.Is(try(key), catalog.ErrConflict) { n++ } }`: 0,
-		`for i := range keys { if raced(try(keys[i])) { continue } }`:                      0,
-		`for { if stale() { return fmt.Errorf("%w: it is stale", catalog.ErrConflict) } }`: 0,
-		`statetable.Retry(ctx, try)`:                                                       0,
+		`for { if err := try(); !errors.Is(err, catalog.ErrConflict) { return } }`:            1,
+		`for errors.Is(err, catalog.ErrConflict) { err = try() }`:                             1,
+		`for range 3 { if !chainread.IsAny(try(), errOther, catalog.ErrConflict) { break } }`: 1,
+		`for n := range limit { if !txn.Outdated(try(n)) { break } }`:                         1,
+		`for _, page := range pages { for raced(try(page)) {} }`:                              1,
+		`for catalog.KindOf(try()) == catalog.ErrConflict {}`:                                 1,
+		`for _, key := range keys { if errors.Is(try(key), catalog.ErrConflict) { n++ } }`:    0,
+		`for i := range keys { if raced(try(keys[i])) { continue } }`:                         0,
+		`for { if stale() { return fmt.Errorf("%w: it is stale", catalog.ErrConflict) } }`:    0,
+		`statetable.Retry(ctx, try)`:                                                          0,
 	} {
 		file := parseSource(t, "sample/update.go", "package sample\nfunc update() {"+code+"}")
 		if found := handWrittenConflictLoops([]sourceFile{file, sibling, other}); len(found) != want {

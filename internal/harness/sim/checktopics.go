@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/localtier"
@@ -175,7 +175,7 @@ func (k *checker) fetchFailed(part topics.Partition, before topicState, at posit
 		}) == nil {
 			k.violated(ruleOffset, "a consumer has missed no record, and got: %v", err)
 		}
-	case broker.IsAny(err, coldload.ErrLost, coldload.ErrCorrupt) && !k.excusedByLostObject() && !k.excused(exemptAwaitsReplay, k.sim.back.behind):
+	case chainread.IsAny(err, coldload.ErrLost, coldload.ErrCorrupt) && !k.excusedByLostObject() && !k.excused(exemptAwaitsReplay, k.sim.back.behind):
 		k.violated(ruleOffset, "no object is lost, and a fetch at offset %d got: %v", at.offset, err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/streams/streamops"
@@ -153,7 +154,7 @@ func (c *topicClient) readAllCommitted(part topics.Partition) error {
 		return nil
 	}
 	err := c.do("read all", streamOf(part), nativeRead{kind: nativeStream, part: part}.run)
-	if broker.IsAny(err, catalog.ErrNotFound, coldload.ErrDeleted) {
+	if chainread.IsAny(err, catalog.ErrNotFound, coldload.ErrDeleted) {
 		return nil
 	}
 	return err

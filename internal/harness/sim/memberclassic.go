@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/groups/membership"
 	"github.com/strandline/strandline/internal/kafka/topics"
 )
@@ -32,7 +32,7 @@ func (m *classicMember) heartbeat() {
 		})
 		created := slices.ContainsFunc(m.missing, func(name string) bool { return m.p.sim.check.topicNow(name).live() })
 		switch {
-		case broker.IsAny(err, membership.ErrUnknownMember, membership.ErrGeneration):
+		case chainread.IsAny(err, membership.ErrUnknownMember, membership.ErrGeneration):
 			m.p.hit("group member fenced")
 		case created || errors.Is(err, membership.ErrRebalancing):
 			m.p.hit("group rebalance")

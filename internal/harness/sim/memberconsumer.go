@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/groups/membership"
 )
 
@@ -33,7 +33,7 @@ func (m *consumerMember) heartbeat() {
 	}
 	reply, err := m.beat(b)
 	switch m.answered = err == nil; {
-	case broker.IsAny(err, membership.ErrUnknownMember, membership.ErrFencedEpoch):
+	case chainread.IsAny(err, membership.ErrUnknownMember, membership.ErrFencedEpoch):
 		m.epoch, m.assigned = membership.JoinEpoch, nil
 		m.own(nil)
 	case err == nil:

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/groups"
 	"github.com/strandline/strandline/internal/kafka/groups/membership"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
@@ -88,7 +88,7 @@ func retried[T any](p *transactor, what, name string, handle func(context.Contex
 		if what != "init" && p.rng.IntN(100) < s.cfg.txns.delayed {
 			p.delayed = append(p.delayed, func() {
 				old := &topicClient{p.p, p.rng, map[string]*topicServer{name: to}}
-				if _, err := send(old, "late "+what, name, serve); isFinal(err) || broker.IsAny(err, transactions.ErrOldConnection, topics.ErrOldConnection) {
+				if _, err := send(old, "late "+what, name, serve); isFinal(err) || chainread.IsAny(err, transactions.ErrOldConnection, topics.ErrOldConnection) {
 					p.p.hit("late " + what + " refused")
 				}
 			})
@@ -101,7 +101,7 @@ func retried[T any](p *transactor, what, name string, handle func(context.Contex
 }
 
 func isFinal(err error) bool {
-	return broker.IsAny(err, txn.ErrFenced, txn.ErrProducerID, txn.ErrState, topic.ErrSequence, topics.ErrNoTopic, membership.ErrUnknownMember, membership.ErrGeneration)
+	return chainread.IsAny(err, txn.ErrFenced, txn.ErrProducerID, txn.ErrState, topic.ErrSequence, topics.ErrNoTopic, membership.ErrUnknownMember, membership.ErrGeneration)
 }
 
 func (p *transactor) deliverDelayed() {

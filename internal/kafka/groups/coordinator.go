@@ -361,7 +361,7 @@ func (c *Coordinator) sweepGroups(ctx context.Context) error {
 					c.broker.Options().Logger.InfoContext(ctx, "deleted an expired consumer group", "group", h.name, "empty_since", h.EmptySince)
 				}
 			}
-			if !broker.IsAny(err, ErrNoGroup, ErrNotCoordinator, ErrGroupNotEmpty) {
+			if !chainread.IsAny(err, ErrNoGroup, ErrNotCoordinator, ErrGroupNotEmpty) {
 				failures = errors.Join(failures, err)
 			}
 		}

@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"github.com/strandline/strandline/catalog"
-	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/dbsession"
 	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/streams/streamops"
 )
@@ -61,7 +61,7 @@ func (s *Session) advanceTogether(ctx context.Context, group []topicDeletion) (a
 
 // lostRace is true for a whole batch if another process has finished or changed one of its topics.
 func (d *deletionProgress) lostRace() bool {
-	return broker.IsAny(d.err, journal.ErrUndone, catalog.ErrConflict)
+	return chainread.IsAny(d.err, journal.ErrUndone, catalog.ErrConflict)
 }
 
 // deleteMarked starts from the progress that is saved in the catalog.

@@ -170,7 +170,7 @@ func (o *openRead) fill(rows iter.Seq2[coldload.ShardRow, error]) iter.Seq[error
 				if err == nil && !o.into.More {
 					break
 				}
-				if o.pos = posOf(&row); !yield(err) {
+				if o.pos = row.Pos(); !yield(err) {
 					return
 				}
 			}

@@ -28,10 +28,10 @@ func (r *partitionRead) passCleaned(row *coldload.ShardRow, o *records.Origin) e
 	case first < 0:
 		first = want
 	case first == 0:
-		r.open.noteFirst(bookmark{pos: posOf(row)})
+		r.open.noteFirst(bookmark{pos: row.Pos()})
 	case first <= want:
 	case !r.end.OnlyGaps(want, first):
-		return r.missingBefore(first, posOf(row))
+		return r.missingBefore(first, row.Pos())
 	case r.Count > 0:
 		r.More = true
 		return nil

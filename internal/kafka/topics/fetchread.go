@@ -289,7 +289,7 @@ func (r *partitionRead) add(row *coldload.ShardRow, o *records.Origin) error {
 	if o.Gap {
 		return r.passCleaned(row, o)
 	}
-	if (r.Count > 0 || r.at.cleaned > 0) && posOf(row).Less(r.at.pos) { // it went with its batch or gap
+	if (r.Count > 0 || r.at.cleaned > 0) && row.Pos().Less(r.at.pos) { // it went with its batch or gap
 		return nil
 	}
 	rec, numbered, size := r.recordAt(&row.Row, o)
@@ -304,17 +304,17 @@ func (r *partitionRead) add(row *coldload.ShardRow, o *records.Origin) error {
 	case !numbered:
 		rec.Offset = r.at.rowOffset()
 	case rec.Offset < r.offset:
-		return &coldload.ReadError{Stream: r.stream, At: posOf(row), Kind: coldload.ErrCorrupt, Detail: fmt.Sprintf("the row has offset %d, expected %d", rec.Offset, r.offset)}
+		return &coldload.ReadError{Stream: r.stream, At: row.Pos(), Kind: coldload.ErrCorrupt, Detail: fmt.Sprintf("the row has offset %d, expected %d", rec.Offset, r.offset)}
 	case !r.end.OnlyGaps(r.at.rowOffset(), rec.Offset):
-		return r.missingBefore(rec.Offset, posOf(row))
+		return r.missingBefore(rec.Offset, row.Pos())
 	case skipped > 0 && n > 0: // a response does not cross a loss
 		r.More = true
 		return nil
 	}
 	if rec.Offset == 0 {
-		r.open.noteFirst(bookmark{pos: posOf(row)})
+		r.open.noteFirst(bookmark{pos: row.Pos()})
 	}
-	if r.More = !r.emit(rec, posOf(row), size); r.More {
+	if r.More = !r.emit(rec, row.Pos(), size); r.More {
 		return nil
 	}
 	r.advance(&rec, size)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/localtier"
@@ -150,7 +151,7 @@ func TestMetadataDuringACatalogOutage(t *testing.T) {
 			}
 		}
 		m := sitetest.Must(w.Metadata(x.Counted(), MetadataQuery{Topics: []string{"a", "new"}}))(t)
-		if err := m.Topics[1].Err; m.Topics[0].Err != nil || err == nil || broker.IsAny(err, ErrNoTopic) {
+		if err := m.Topics[1].Err; m.Topics[0].Err != nil || err == nil || chainread.IsAny(err, ErrNoTopic) {
 			t.Errorf("with a topic that may exist: %+v", m)
 		}
 	})

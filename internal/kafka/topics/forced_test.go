@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/localtier"
@@ -64,7 +65,7 @@ func (x *topicSite) wantLive(want ...segment.Seq) {
 	x.T.Helper()
 	var got []segment.Seq
 	for row, err := range x.command().caller.Parts().Reader.RowsWithin(x.T.Context(), "s", segment.Pos{}, coldload.Bounds{}) {
-		if broker.IsAny(err, catalog.ErrNotFound, coldload.ErrDeleted) {
+		if chainread.IsAny(err, catalog.ErrNotFound, coldload.ErrDeleted) {
 			break
 		}
 		x.Must(err)

@@ -99,7 +99,7 @@ func TestACursorPassesAllTrailingHoles(t *testing.T) {
 				w, ctx, id := x.start(), t.Context(), streamops.CursorID{Stream: orders0Stream, Name: "c"}
 				pull := func() (last broker.Position, failed error) {
 					for row, err := range w.caller.PullCursor(ctx, id, broker.Range{}, 0) {
-						last.Pos, failed = posOf(&row.ShardRow), err
+						last.Pos, failed = row.Pos(), err
 					}
 					return last, failed
 				}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/segment"
@@ -188,7 +189,7 @@ func (s *Service) directoryFor(ctx context.Context, q MetadataQuery) (d *Directo
 		return d, nil
 	case errors.Is(ctx.Err(), context.Canceled): // the catalog is not at fault
 		return last, err
-	case broker.IsOutage(err) || lookup.Err() != nil:
+	case chainread.IsOutage(err) || lookup.Err() != nil:
 		// This includes the request's own deadline. librdkafka reports a topic with an error as unknown.
 		s.outage.set()
 		return last, err
@@ -213,7 +214,7 @@ func (s *Session) createOnFirstUse(ctx context.Context, prefix topic.Prefix, mis
 	results := s.CreateTopics(ctx, wanted)
 	defined, err := s.DefinitionsOf(ctx, names)
 	for i, name := range names {
-		if broker.IsAny(results[i].Err, ErrTopicExists, ErrTopicDeleting, access.ErrForbidden) {
+		if chainread.IsAny(results[i].Err, ErrTopicExists, ErrTopicDeleting, access.ErrForbidden) {
 			results[i].Err = nil
 		}
 		out[name] = Result{rec: defined[name], Err: cmp.Or(results[i].Err, err)}

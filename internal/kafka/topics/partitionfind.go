@@ -124,7 +124,7 @@ func (s *Session) findOffset(ctx context.Context, v *partitionView, offset int64
 		if err != nil || rec.Offset >= offset {
 			return bookmark{offset: rec.Offset, pos: at.pos}, err
 		}
-		at = bookmark{offset: max(rec.Offset, at.offset) + 1, pos: posOf(&row).Next()}
+		at = bookmark{offset: max(rec.Offset, at.offset) + 1, pos: row.Pos().Next()}
 	}
 	return at, nil
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
@@ -18,7 +18,7 @@ const lossMemory = 10 * time.Second
 
 // Unreadable reports whether a read failed because its rows are lost or corrupt.
 func Unreadable(err error) bool {
-	return broker.IsAny(err, coldload.ErrLost, coldload.ErrCorrupt) || broker.IsAny(err, objstore.ErrNotFound) && !overtaken(err) && !broker.IsOutage(err)
+	return chainread.IsAny(err, coldload.ErrLost, coldload.ErrCorrupt) || chainread.IsAny(err, objstore.ErrNotFound) && !overtaken(err) && !chainread.IsOutage(err)
 }
 
 // afterAcceptedLoss returns where a read can continue, if it failed on rows that are marked as lost.

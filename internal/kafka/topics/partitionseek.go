@@ -25,8 +25,6 @@ type partitionView struct {
 	withheld bool
 }
 
-func posOf(row *coldload.ShardRow) segment.Pos { return segment.Pos{Epoch: row.Epoch, Seq: row.Seq} }
-
 // overtaken reports whether a read failed because its rows were deleted.
 func overtaken(err error) bool { return errors.Is(err, coldload.ErrTrimmed) || chainread.IsAbsent(err) }
 
@@ -52,7 +50,7 @@ func (v *partitionView) firstRow(ctx context.Context, from segment.Pos, b coldlo
 			return at, 0, false, err
 		}
 		rec, _ := topic.FromRow(row.Row)
-		at, timestamp, found = bookmark{offset: rec.Offset, pos: posOf(&row), rowBytes: fetchedBytes(&row.Row)}, rec.Timestamp(), true
+		at, timestamp, found = bookmark{offset: rec.Offset, pos: row.Pos(), rowBytes: fetchedBytes(&row.Row)}, rec.Timestamp(), true
 		if watcher.Gap {
 			at.offset, at.rowBytes = watcher.Offset, 0
 		}

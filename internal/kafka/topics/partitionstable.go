@@ -163,7 +163,7 @@ func (s *Service) findBegins(ctx context.Context, p *partition) (err error) {
 			if err != nil {
 				return err
 			}
-			after = posOf(&row)
+			after = row.Pos()
 			if _, ok := sought[records.TransactionIn(row.Txn)]; ok {
 				rec, _ := topic.FromRow(row.Row)
 				p.noteBegin(&rec)

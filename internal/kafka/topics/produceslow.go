@@ -7,6 +7,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 )
 
 // A partition's first batch after a takeover can need the bucket, to find the next offset. It would
@@ -52,7 +53,7 @@ func (s *Service) searchEnd(p *partition) *endSearch {
 		defer confinePanic(&search.err)
 		ctx, cancel := context.WithTimeout(s.running, s.broker.Delays().ForBoth(readTime))
 		defer cancel()
-		if _, err := p.view(ctx); ctx.Err() != nil || broker.IsOutage(err) || Unreadable(err) {
+		if _, err := p.view(ctx); ctx.Err() != nil || chainread.IsOutage(err) || Unreadable(err) {
 			search.err = err // Enqueue handles the others, such as those of a reshard
 		}
 	}()

@@ -189,14 +189,14 @@ func (s *Service) loadEnds(ctx context.Context, log broker.Log) error {
 		}
 	}
 	// Any other error than an outage is reported to the partition's next user.
-	if err := s.listOpen(ctx, log); broker.IsOutage(err) {
+	if err := s.listOpen(ctx, log); chainread.IsOutage(err) {
 		return err
 	}
-	if err := log.Topics().Load(ctx, streams); broker.IsOutage(err) {
+	if err := log.Topics().Load(ctx, streams); chainread.IsOutage(err) {
 		return err
 	}
 	for _, stream := range streams {
-		if _, err := log.Topics().End(ctx, stream); broker.IsOutage(err) || ctx.Err() != nil {
+		if _, err := log.Topics().End(ctx, stream); chainread.IsOutage(err) || ctx.Err() != nil {
 			return cmp.Or(err, ctx.Err())
 		}
 	}

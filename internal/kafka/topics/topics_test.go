@@ -359,13 +359,13 @@ func TestTopicOperationsCheckTheName(t *testing.T) {
 		withoutACLs := broker.Parts{Catalog: memory.New(memory.Options{})}.New(broker.RoleWriter, broker.Options{})
 		withoutACLs.PrefixCache().Set(topic.DefaultPrefix)
 		withoutACLs.Directory().Set(&acl.Snapshot{})
-		if err := op.call(New(withoutACLs).as(broker.Caller{Principal: acl.Principal{Name: "User:a"}})); !broker.IsAny(err, access.ErrForbidden) {
+		if err := op.call(New(withoutACLs).as(broker.Caller{Principal: acl.Principal{Name: "User:a"}})); !chainread.IsAny(err, access.ErrForbidden) {
 			t.Errorf("%s as a principal without ACLs: %v", name, err)
 		}
 		for _, scope := range anyScope {
 			b := broker.Parts{Catalog: memory.New(memory.Options{})}.New(broker.RoleWriter, broker.Options{Tokens: sitetest.TeamToken(scope)})
 			b.PrefixCache().Set(topic.DefaultPrefix)
-			if err := op.call(New(b).as(broker.Caller{})); !broker.IsAny(err, access.ErrForbidden) || broker.IsAny(err, access.ErrLimited) != slices.Contains(op.scopes, scope) {
+			if err := op.call(New(b).as(broker.Caller{})); !chainread.IsAny(err, access.ErrForbidden) || chainread.IsAny(err, access.ErrLimited) != slices.Contains(op.scopes, scope) {
 				t.Errorf("%s with the scope %s: %v", name, scope, err)
 			}
 		}

@@ -69,8 +69,8 @@ func isOutage(err error) bool {
 	if chainread.Moved(err) { // another writer may be ready for the request
 		return false
 	}
-	return broker.IsOutage(err) || broker.Rejected(err) ||
-		broker.IsAny(err, topic.ErrUncertain, broker.ErrUnpublished, catalog.ErrNoSpace, objstore.ErrAmbiguous, objstore.ErrDenied)
+	return chainread.IsOutage(err) || broker.Rejected(err) ||
+		chainread.IsAny(err, topic.ErrUncertain, broker.ErrUnpublished, catalog.ErrNoSpace, objstore.ErrAmbiguous, objstore.ErrDenied)
 }
 
 // Stalled returns the IDs with a slow request, or one that has just failed. It forgets older failures.

@@ -14,6 +14,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/groups"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 )
@@ -150,7 +151,7 @@ func (c *Coordinator) serve(ctx context.Context, l *lane, requests []*request) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.broker.Delays().ForBoth(writeTime))
 	defer cancel()
 	err := c.write(ctx, l, requests)
-	oneAtFault := len(requests) > 1 && broker.IsAny(err, ErrTooLarge, txn.ErrUnreadable, groups.ErrGroupUnreadable)
+	oneAtFault := len(requests) > 1 && chainread.IsAny(err, ErrTooLarge, txn.ErrUnreadable, groups.ErrGroupUnreadable)
 	for _, r := range requests {
 		if oneAtFault {
 			err = c.write(ctx, l, []*request{r})

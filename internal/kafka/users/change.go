@@ -7,6 +7,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/stored/acl"
 	"github.com/strandline/strandline/internal/recovery/journal"
 	"github.com/strandline/strandline/internal/recovery/witness"
@@ -81,7 +82,7 @@ func (s *Session) tryCommit(ctx context.Context, apply editFunc) ([]broker.Outco
 		return nil, err
 	}
 	_, err = s.caller.State().UpdateState(ctx, changes...)
-	if broker.IsAny(err, journal.ErrUnchecked, catalog.ErrConflict) { // nothing was stored
+	if chainread.IsAny(err, journal.ErrUnchecked, catalog.ErrConflict) { // nothing was stored
 		return nil, err
 	}
 	return events, err

@@ -69,8 +69,8 @@ func (l *searchLane) findNewest(ctx context.Context, st *searchedStream, outcome
 		key, number, ok := keyOf(&row.Row)
 		switch outcome := outcomes.Of(number); {
 		case !ok || outcome.Hidden():
-		case st.matched.has(posOf(row)):
-			st.newest[key] = posOf(row)
+		case st.matched.has(row.Pos()):
+			st.newest[key] = row.Pos()
 		case outcome == txn.Committed:
 			delete(st.newest, key)
 		}
@@ -87,8 +87,8 @@ func (l *searchLane) findOlder(ctx context.Context, st *searchedStream) error {
 		read.to = segment.Later(read.to, at)
 	}
 	return l.readStream(ctx, read, func(row *chainread.Row) bool {
-		if st.newest.supersedes(posOf(row), &row.Row) {
-			st.superseded.add(posOf(row))
+		if st.newest.supersedes(row.Pos(), &row.Row) {
+			st.superseded.add(row.Pos())
 		}
 		return true
 	})
@@ -171,7 +171,7 @@ func (l *searchLane) searchSlots(ctx context.Context, c segment.Chain, to segmen
 	}
 	_, err = l.run(ctx, chainQuery(c, first, to), func(row *chainread.Row) bool {
 		if st := l.byName[row.Stream]; st != nil && st.compacted {
-			l.testCleaned(st, posOf(row), &row.Row)
+			l.testCleaned(st, row.Pos(), &row.Row)
 		}
 		return true
 	})

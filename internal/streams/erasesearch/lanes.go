@@ -177,7 +177,7 @@ func (l *searchLane) test(st *searchedStream, row *chainread.Row) {
 
 func (l *searchLane) record(st *searchedStream, row *chainread.Row, v *Verdict) {
 	l.countValues(v)
-	at := posOf(row)
+	at := row.Pos()
 	isGiven := st.given != nil && st.given.has(at, &row.Row)
 	switch {
 	case isGiven || v.Matches:
@@ -270,7 +270,7 @@ func (l *searchLane) scanChain(ctx context.Context, c *chainScan) error {
 			st = l.byName[row.Stream]
 		}
 		if st != nil {
-			st.next = posOf(row).Next() // for searchChain
+			st.next = row.Pos().Next() // for searchChain
 			l.test(st, row)
 		}
 		return true

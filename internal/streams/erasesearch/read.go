@@ -80,5 +80,3 @@ func (s *rowSearch) skipDamage(ctx context.Context, r *streamRange, damage error
 func chainQuery(c segment.Chain, from, to segment.Seq) chainread.Query {
 	return chainread.Query{Chain: c, Range: chainread.Range{From: segment.Pos{Epoch: c.Epoch, Seq: from}, To: segment.Pos{Epoch: c.Epoch, Seq: to}}}
 }
-
-func posOf(row *chainread.Row) segment.Pos { return segment.Pos{Epoch: row.Epoch, Seq: row.Seq} }

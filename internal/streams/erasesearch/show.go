@@ -43,10 +43,10 @@ func (l *searchLane) eachFound(ctx context.Context, st *searchedStream, visit fu
 	var failed error
 	read := streamRange{stream: st.Name, from: found.first(), to: found.end(), damaged: func(Unchecked) {}} // the search has reported it
 	err := l.readStream(ctx, read, func(row *chainread.Row) bool {
-		if !found.has(posOf(row)) {
+		if !found.has(row.Pos()) {
 			return true
 		}
-		r := FoundRow{Stream: st.Name, Partition: st.isPartition(), At: posOf(row), Row: &row.Row}
+		r := FoundRow{Stream: st.Name, Partition: st.isPartition(), At: row.Pos(), Row: &row.Row}
 		switch {
 		case st.matched.has(r.At):
 		case st.superseded.has(r.At):
