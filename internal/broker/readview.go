@@ -85,7 +85,7 @@ func (o owners) Read(ctx context.Context, owner string, read RemoteRead) (Upstre
 		stop()
 		return nil, causeOf(err)
 	}
-	return watchedUpstream{up, stop}, nil
+	return &watchedUpstream{up, stop}, nil
 }
 
 // watchedUpstream stops watching its owner when it is closed.
@@ -94,15 +94,15 @@ type watchedUpstream struct {
 	stop func()
 }
 
-func (u watchedUpstream) Next() (Row, error) {
-	row, err := u.Upstream.Next()
+func (u *watchedUpstream) Next() (row Row, err error) {
+	row, err = u.Upstream.Next()
 	if err != nil {
 		return row, causeOf(err)
 	}
 	return row, nil
 }
 
-func (u watchedUpstream) Close() {
+func (u *watchedUpstream) Close() {
 	u.Upstream.Close()
 	u.stop()
 }

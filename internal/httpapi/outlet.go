@@ -99,6 +99,7 @@ type outlet struct {
 	rowWriter
 	expose  func(stream string, row *segment.Row)
 	decoder recordDecoder
+	lines   lineEncoder
 	events  bool
 	begun   bool
 	startID string // of the start event, if there is no position to resume at
@@ -143,19 +144,20 @@ func (o *outlet) Format() feed.Format {
 		return feed.Format{Name: "logs", Append: func(buf []byte, row *broker.Row) []byte { return logs.Append(buf, row.Stream, &row.Row) }}
 	}
 	expose := o.expose // other followers may use the format after this one has ended
+	var lines lineEncoder
 	return feed.Format{Name: "ndjson", Append: func(buf []byte, row *broker.Row) []byte {
-		return appendFollowed(buf, row, row.Token().String(), expose)
+		return lines.appendFollowed(buf, row, row.Token().String(), expose)
 	}}
 }
 
 // appendFollowed leaves the row unchanged, because it may be shared.
-func appendFollowed(buf []byte, row *broker.Row, token string, expose func(string, *segment.Row)) []byte {
+func (e *lineEncoder) appendFollowed(buf []byte, row *broker.Row, token string, expose func(string, *segment.Row)) []byte {
 	if !topic.Marked(row.Txn) {
-		return appendLine(buf, &row.ShardRow, token)
+		return e.append(buf, &row.ShardRow, token)
 	}
 	exposed := row.ShardRow
 	expose(exposed.Stream, &exposed.Row)
-	return appendLine(buf, &exposed, token)
+	return e.append(buf, &exposed, token)
 }
 
 // Start implements feed.Sink.
@@ -213,7 +215,7 @@ func (o *outlet) appendEnvelope(row *broker.Row) {
 		o.beginEvent(token)
 	}
 	start := len(o.buf)
-	o.buf = appendFollowed(o.buf, row, token, o.expose)
+	o.buf = o.lines.appendFollowed(o.buf, row, token, o.expose)
 	o.buf = o.decoder.ofLine(o.buf[start:]).addTo(o.buf)
 	if o.events {
 		o.buf = append(o.buf, '\n')

@@ -56,10 +56,9 @@ type feedKey struct {
 
 // feed is what the followers of one stream or shard share, in one format.
 type feed struct {
-	cache  *Cache
-	of     chainread.Selection
-	format Format
-	trims  feedTrims
+	cache *Cache
+	of    chainread.Selection
+	trims feedTrims
 
 	users   int
 	loads   []*load // oldest first; one that has ended stays while it has pages
@@ -72,13 +71,13 @@ type feed struct {
 }
 
 // join returns a feed. The last follower to leave stops its loads and frees its pages.
-func (c *Cache) join(of chainread.Selection, format Format) (_ *feed, leave func()) {
-	key := feedKey{of, format.Name}
+func (c *Cache) join(of chainread.Selection, format string) (_ *feed, leave func()) {
+	key := feedKey{of, format}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f := c.byKey[key]
 	if f == nil {
-		f = &feed{cache: c, of: of, format: format, trims: feedTrims{lock: make(chan struct{}, 1)}}
+		f = &feed{cache: c, of: of, trims: feedTrims{lock: make(chan struct{}, 1)}}
 		f.open, f.close = context.WithCancel(context.Background())
 		f.unwatch = chainread.OnClose(c.stopping, f.close)
 		c.byKey[key] = f

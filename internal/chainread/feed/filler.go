@@ -30,6 +30,7 @@ type filler struct {
 	load    *load
 	task    wakeup.Task
 	account *access.Account // of the follower that began the load
+	format  Format
 	read    *chainread.Read
 
 	lane     *memlimit.Pool // nil unless it is reading the bucket
@@ -110,7 +111,7 @@ func (f *filler) add(ctx context.Context, row *chainread.Row) error {
 	p = f.filling
 	start := len(p.data)
 	f.row = chainread.Row{ShardRow: row.ShardRow, Term: term}
-	p.data = f.load.feed.format.Append(p.data, &f.row)
+	p.data = f.format.Append(p.data, &f.row)
 	p.rows = append(p.rows, pageRow{stream: row.Stream, seq: row.Seq, time: row.Time, start: start, end: len(p.data)})
 	return nil
 }

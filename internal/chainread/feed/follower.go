@@ -80,7 +80,7 @@ func (c *Cache) Follow(ctx context.Context, q *Request, out Sink) error {
 		f.claim = *r.Start
 	}
 	var leave func()
-	f.feed, leave = c.join(q.Of, f.out.Format())
+	f.feed, leave = c.join(q.Of, f.out.Format().Name)
 	defer leave()
 	defer f.leaveLoad()
 	ctx, cancel := context.WithCancelCause(ctx)

@@ -49,7 +49,7 @@ func (f *follower) startLoad(ctx context.Context) *load {
 	}
 	l.page = &page{load: l, from: f.pos}
 	ctx, l.stop = context.WithCancel(wakeup.Of(ctx).Start(f.feed.open, "load")) // it can outlive the follower
-	fill := &filler{load: l, task: wakeup.Of(ctx), account: f.Account, filling: l.page, progress: l.at}
+	fill := &filler{load: l, task: wakeup.Of(ctx), account: f.Account, format: f.out.Format(), filling: l.page, progress: l.at}
 	q := chainread.Query{Stream: f.Of.Stream, Chain: f.Of.Chain, Range: chainread.Range{From: f.pos, Since: f.Range.Since}}
 	if f.claim != (segment.Token{}) {
 		q.Token = new(f.claim)

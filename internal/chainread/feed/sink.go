@@ -11,7 +11,7 @@ import (
 
 // Sink receives a follower's rows in one protocol's encoding. An error from a method ends the follow.
 type Sink interface {
-	// Format is constant for a sink.
+	// Format has a constant name. Each result is used by one goroutine, so its Append may keep state.
 	Format() Format
 	// Start is called once, before the methods below. It must not send anything, because the
 	// follow can still be refused.
