@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -35,6 +36,9 @@ type lineEncoder struct {
 	second              int64
 	nanos               int64
 	start, clock, stamp sharedText
+
+	lastToken  segment.Token
+	tokenStart string // its text before the seq
 }
 
 // sharedText is a copy of a short part of a line. It is empty if that part did not fit.
@@ -53,6 +57,16 @@ func (e *lineEncoder) append(b []byte, row *coldload.ShardRow, token string) []b
 	e.count++
 	b = strconv.AppendUint(e.appendStart(b, row), uint64(row.Seq), 10)
 	return appendLineEnd(e.appendStamp(b, row.Row.Time), row, token)
+}
+
+// addToken adds a token to the line at the end of b. Unlike Token.String, it does not allocate for each row.
+func (e *lineEncoder) addToken(b []byte, token segment.Token) []byte {
+	sameTerm := token.Epoch == e.lastToken.Epoch && token.Term == e.lastToken.Term
+	if e.tokenStart == "" || !sameTerm {
+		e.lastToken, e.tokenStart = token, `,"token":"`+strings.TrimRight(token.String(), "0123456789")
+	}
+	b = append(b[:len(b)-len("}\n")], e.tokenStart...)
+	return append(strconv.AppendUint(b, uint64(token.Seq), 10), "\"}\n"...)
 }
 
 // appendStamp appends the whole time, which the rows of one append usually share.

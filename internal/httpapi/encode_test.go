@@ -69,3 +69,14 @@ func TestLineEncoderWritesWhatAppendLineDoes(t *testing.T) {
 		}
 	}
 }
+
+func TestAddedTokenEqualsThatOfAppendLine(t *testing.T) {
+	t.Parallel()
+	var lines lineEncoder
+	row := &coldload.ShardRow{Stream: "s"}
+	for _, token := range []segment.Token{{}, {Epoch: 1, Term: 9, Seq: 9}, {Epoch: 1, Term: 9, Seq: 10}, {Epoch: 1, Term: 10, Seq: 11}, {Epoch: 2, Term: 10, Seq: 1}} {
+		if got, want := lines.addToken(lines.append(nil, row, ""), token), appendLine(nil, row, token.String()); string(got) != string(want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

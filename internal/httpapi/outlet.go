@@ -146,18 +146,18 @@ func (o *outlet) Format() feed.Format {
 	expose := o.expose // other followers may use the format after this one has ended
 	var lines lineEncoder
 	return feed.Format{Name: "ndjson", Append: func(buf []byte, row *broker.Row) []byte {
-		return lines.appendFollowed(buf, row, row.Token().String(), expose)
+		return lines.appendFollowed(buf, row, expose)
 	}}
 }
 
 // appendFollowed leaves the row unchanged, because it may be shared.
-func (e *lineEncoder) appendFollowed(buf []byte, row *broker.Row, token string, expose func(string, *segment.Row)) []byte {
+func (e *lineEncoder) appendFollowed(buf []byte, row *broker.Row, expose func(string, *segment.Row)) []byte {
 	if !topic.Marked(row.Txn) {
-		return e.append(buf, &row.ShardRow, token)
+		return e.addToken(e.append(buf, &row.ShardRow, ""), row.Token())
 	}
 	exposed := row.ShardRow
 	expose(exposed.Stream, &exposed.Row)
-	return e.append(buf, &exposed, token)
+	return e.addToken(e.append(buf, &exposed, ""), row.Token())
 }
 
 // Start implements feed.Sink.
@@ -210,12 +210,11 @@ func (o *outlet) Row(row *broker.Row) error {
 }
 
 func (o *outlet) appendEnvelope(row *broker.Row) {
-	token := row.Token().String()
 	if o.events {
-		o.beginEvent(token)
+		o.beginEvent(row.Token().String())
 	}
 	start := len(o.buf)
-	o.buf = o.lines.appendFollowed(o.buf, row, token, o.expose)
+	o.buf = o.lines.appendFollowed(o.buf, row, o.expose)
 	o.buf = o.decoder.ofLine(o.buf[start:]).addTo(o.buf)
 	if o.events {
 		o.buf = append(o.buf, '\n')

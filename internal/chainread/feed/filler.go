@@ -15,7 +15,8 @@ import (
 
 const (
 	// loadAhead is how far a read of the bucket may get ahead of its fastest follower. The number of other
-	// reads has no limit, so they fill a page only once a follower waits for it.
+	// reads has no limit, so they fill a page only once a follower waits for it, or has requested the full page
+	// before it. That saves a long read one switch of goroutines per page.
 	loadAhead = 1 << 20
 	// While other loads are queued, a read of the bucket stops once it has run for loadTime, or has waited for
 	// its followers for LoadPatience in total.
@@ -42,7 +43,7 @@ type filler struct {
 
 	mu        sync.Mutex // because a timer publishes paced rows; it precedes the cache's lock
 	filling   *page
-	row       chainread.Row // being encoded; a local variable would be allocated for each row
+	row       chainread.Row // a published one with its term; a local variable would be allocated for each row
 	progress  chainread.Progress
 	published time.Time
 	timer     *time.Timer // nil unless rows are waiting for it
@@ -110,8 +111,11 @@ func (f *filler) add(ctx context.Context, row *chainread.Row) error {
 	}
 	p = f.filling
 	start := len(p.data)
-	f.row = chainread.Row{ShardRow: row.ShardRow, Term: term}
-	p.data = f.format.Append(p.data, &f.row)
+	if published {
+		f.row = chainread.Row{ShardRow: row.ShardRow, Term: term}
+		row = &f.row
+	}
+	p.data = f.format.Append(p.data, row)
 	p.rows = append(p.rows, pageRow{stream: row.Stream, seq: row.Seq, time: row.Time, start: start, end: len(p.data)})
 	return nil
 }
@@ -143,19 +147,24 @@ func (f *filler) beginPage(ctx context.Context, term segment.Term, published boo
 	p.chain, p.term, p.published, p.liveAt = f.chain, term, published, f.read.LiveAt()
 	f.mu.Unlock()
 	defer f.mu.Lock()
-	if !f.awaitDemand(ctx, p) {
+	isLongRead := len(last.data) >= PageBytes
+	ahead := 0
+	if isLongRead {
+		ahead = last.size()
+	}
+	if !f.awaitDemand(ctx, p, ahead) {
 		return errLoadStopped
 	}
-	if len(last.data) >= PageBytes { // a long read fills its pages
+	if isLongRead {
 		const spare = 16
 		p.data, p.rows = make([]byte, 0, PageBytes+PageBytes/4), make([]pageRow, 0, len(last.rows)+len(last.rows)/spare)
 	}
 	return nil
 }
 
-// awaitDemand waits until a follower is near a page, and reports whether to continue.
-func (f *filler) awaitDemand(ctx context.Context, p *page) bool {
-	ahead, pause := 0, loadAbandoned
+// awaitDemand waits until a follower is at most ahead bytes before a page, and reports whether to continue.
+func (f *filler) awaitDemand(ctx context.Context, p *page, ahead int) bool {
+	pause := loadAbandoned
 	if f.lane != nil {
 		ahead, pause = loadAhead, LoadPatience
 	}
