@@ -53,7 +53,7 @@ func (e *epoch) CheckWriter(ctx context.Context, stream string) error {
 	if err := segment.CheckStream(stream); err != nil {
 		return err
 	}
-	return cmp.Or(e.localView().ServedElsewhere(ctx, stream), ErrReadOnly)
+	return cmp.Or(e.redirectAppend(ctx, stream), ErrReadOnly)
 }
 
 // Append stores rows at their stream's owner, and returns once they are as durable as a.Ack asks.
@@ -86,13 +86,22 @@ func (s *Session) checkAppend(ctx context.Context, r access.Rights, a *Append) e
 }
 
 func (s *Session) appendAtOwner(ctx context.Context, a *Append) (localtier.Result, error) {
-	if !s.Forwards() || s.Owns(s.ChainOf(a.Stream)) {
-		res, err := s.appendHere(ctx, a)
-		if !s.followsShard(err) {
-			return res, s.finalError(a, err)
+	owned := s.Owns(s.ChainOf(a.Stream))
+	if !owned && s.Forwards() {
+		return s.deliverAppend(ctx, *a)
+	}
+	if !owned && s.peers != nil { // the writer would need the catalog to name the owner
+		err := s.redirectAppend(ctx, a.Stream)
+		if errors.Is(err, localtier.ErrNotOwner) && !s.redirectsHere(err) {
+			a.refund()
+			return localtier.Result{}, s.finalError(a, err)
 		}
 	}
-	return s.deliverAppend(ctx, *a)
+	res, err := s.appendHere(ctx, a)
+	if s.followsShard(err) {
+		return s.deliverAppend(ctx, *a)
+	}
+	return res, s.finalError(a, err)
 }
 
 // followsShard reports whether an append that this writer refused is to be delivered to the shard's next owner.
@@ -115,6 +124,7 @@ func (s *Session) deliverAppend(ctx context.Context, a Append) (res localtier.Re
 	err = s.Deliver(ctx, Delivery{
 		Chain:      func(s *Session) segment.Chain { return s.ChainOf(a.Stream) },
 		Repeatable: a.repeatable(),
+		Appends:    true,
 		Local: func(s *Session) (err error) {
 			res, err = s.appendHere(ctx, &a)
 			return err

@@ -169,7 +169,7 @@ func (e *epoch) refuseShard(ctx context.Context, c segment.Chain, stream string)
 		if e.Owns(c) {
 			return nil
 		}
-		return cmp.Or[error](e.localView().ServedElsewhere(ctx, stream), &localtier.NotOwnerError{Shard: c.Shard, Nobody: true})
+		return cmp.Or[error](e.redirectAppend(ctx, stream), &localtier.NotOwnerError{Shard: c.Shard, Nobody: true})
 	})
 	if notOwner, ok := errors.AsType[*localtier.NotOwnerError](err); ok {
 		notOwner.Stream = ""

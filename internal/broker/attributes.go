@@ -22,6 +22,9 @@ func (b *Broker) checkAttributes(ctx context.Context, a *Append) error {
 	if !slices.ContainsFunc(a.Rows, func(r segment.Row) bool { return topic.IsExplicit(r.Txn) }) {
 		return nil
 	}
+	if b.witness != nil { // its polls have the prefix, which spares a query during a catalog outage
+		b.prefix.Set(topic.Prefix(b.witness.TopicPrefix()))
+	}
 	prefix, err := b.TopicPrefix(ctx)
 	if err == nil && !prefix.Has(a.Stream) {
 		err = fmt.Errorf("%w: %w", ErrInvalid, topic.NoAttributes(a.Stream))

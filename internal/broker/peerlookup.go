@@ -129,11 +129,7 @@ func (p *peers) refreshOwners(ctx context.Context) error {
 	began := time.Now()
 	addresses, rows, err := p.readOwners(ctx)
 	if err != nil {
-		if cached := p.owners.Load(); cached != nil {
-			next := *cached
-			next.read, next.failed = time.Now(), true
-			p.owners.Store(&next)
-		}
+		p.noteFailedLookup()
 		return err
 	}
 	next := &ownerTable{addresses: addresses, embedded: map[segment.Chain]bool{}, read: began}

@@ -41,6 +41,14 @@ func (o *remoteOwner) Chains(ctx context.Context) ([]catalog.ChainRow, error) {
 	return []catalog.ChainRow{{Chain: segment.Chain{Epoch: 1}, Term: term, Address: address, LeaseEnd: time.Now().Add(time.Hour)}}, nil
 }
 
+func (o *remoteOwner) Chain(ctx context.Context, _ segment.Chain) (catalog.ChainRow, error) {
+	rows, err := o.Chains(ctx)
+	if err != nil {
+		return catalog.ChainRow{}, err
+	}
+	return rows[0], nil
+}
+
 func (o *remoteOwner) ListState(ctx context.Context, prefix, after string, limit int) (catalog.StatePage, error) {
 	if o.stateFails.Load() {
 		return catalog.StatePage{}, catalog.ErrUnavailable

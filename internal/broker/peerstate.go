@@ -17,7 +17,7 @@ import (
 // a restart or behind a balancer, a flush needs it to know which owners may have the caller's rows.
 const (
 	forwardedPrefix = statetable.Writers + "forwarded/"
-	recordTimeout   = 2 * time.Second
+	recordTimeout   = time.Second
 	recordRetry     = 10 * time.Second // so that a catalog outage delays few requests
 )
 
@@ -72,7 +72,8 @@ func (p *peers) noteChange(ctx context.Context, owner string) {
 	peer.locked(func() { peer.changes++ })
 	peer.recording.Lock()
 	defer peer.recording.Unlock()
-	if peer.recorded || time.Now().Before(peer.retryAt) {
+	inOutage := p.owners.Load().failed && !peer.retryAt.IsZero()
+	if peer.recorded || inOutage || time.Now().Before(peer.retryAt) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(dbsession.Detach(ctx), p.broker.Delays().ForCatalog(recordTimeout))

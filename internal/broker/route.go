@@ -25,6 +25,8 @@ type Delivery struct {
 	Repeatable bool
 	// Fallback tries Local when there is no reachable owner; the catalog and bucket may be enough.
 	Fallback bool
+	// Appends means that it appends rows or confirms them, which an owner can do without the catalog.
+	Appends bool
 	// Deletes means that it deletes a stream, and so must not be left waiting at a frozen owner.
 	Deletes bool
 }
@@ -34,7 +36,7 @@ type Delivery struct {
 func (s *Session) Deliver(ctx context.Context, d Delivery) error {
 	switch {
 	case s.caller.Forwarding == ForwardDone:
-		if c := d.Chain(s); !s.serves(ctx, c) || d.Local(s) != nil {
+		if c := d.Chain(s); !s.mayServe(ctx, &d, c) || d.Local(s) != nil {
 			return &localtier.NotOwnerError{Shard: c.Shard}
 		}
 		return nil
@@ -83,9 +85,12 @@ func (p *peers) deliver(ctx context.Context, caller Caller, d *Delivery) error {
 
 func (p *peers) attempt(ctx context.Context, s *Session, d *Delivery, maxAge time.Duration) (owner string, err error) {
 	c := d.Chain(s)
-	if s.serves(ctx, c) || uint32(c.Shard) >= s.shards || c.Epoch < s.number || p.spares(ctx, c) {
+	if s.mayServe(ctx, d, c) || uint32(c.Shard) >= s.shards || c.Epoch < s.number || p.spares(ctx, c) {
+		err := d.Local(s)
 		// A replaced owner can learn of its successor before it stops.
-		if err := d.Local(s); !errors.Is(err, localtier.ErrNotOwner) {
+		replaced := errors.Is(err, localtier.ErrNotOwner)
+		released := !replaced && d.Appends && chainread.Moved(err) && s.Owns(c) && !s.serves(ctx, c)
+		if !replaced && !released {
 			return "", err
 		}
 	}
@@ -126,6 +131,14 @@ func (p *peers) attempt(ctx context.Context, s *Session, d *Delivery, maxAge tim
 // serves reports whether this writer has a chain and has not released it at the end of its epoch.
 func (b *Broker) serves(ctx context.Context, c segment.Chain) bool {
 	return b.LogOf(c).disk().Serves(ctx)
+}
+
+// mayServe is serves for a delivery. That needs a confirmed claim, so an append is left to the writer's own checks.
+func (b *Broker) mayServe(ctx context.Context, d *Delivery, c segment.Chain) bool {
+	if d.Appends {
+		return b.Owns(c)
+	}
+	return b.serves(ctx, c)
 }
 
 // redirectsHere reports whether err names this writer as the owner. The catalog names an automatic

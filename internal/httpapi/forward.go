@@ -185,6 +185,7 @@ func (f *forwarding) deliver(session *broker.Session) error {
 	return session.Deliver(r.Context(), broker.Delivery{
 		Chain: func(s *broker.Session) segment.Chain { return target(s, r) },
 		Local: f.serve, Remote: f.relay, Repeatable: repeatable, Fallback: !f.appends,
+		Appends: f.route.Scope == ScopeAppend,
 		Deletes: r.Method == http.MethodDelete && f.route.Pattern == streamPattern,
 	})
 }
