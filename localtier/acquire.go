@@ -81,12 +81,12 @@ func (s *shardLog) inherit(ctx context.Context, row catalog.ChainRow) error {
 	return s.catalog.Audit(ctx, "damage", s.chain.String(), "producer state was lost: "+err.Error())
 }
 
-// An owner that has left more than usualUnabsorbed slots may be storing further ones, faster than they are
-// absorbed. It is made to pause for each absorbsPerPause slots.
+// An owner that has left more than usualUnabsorbed slots may be storing further ones faster than they are
+// absorbed. Its successor then makes it pause, and does so again after every absorbsPerPause slots.
 const usualUnabsorbed, absorbsPerPause = 1, 64
 
-// absorbWinner is absorbStanding after the old owner has won the race for a position.
-func (s *shardLog) absorbWinner(ctx context.Context, row catalog.ChainRow) (catalog.ChainRow, error) {
+// absorbAfterLostRace is absorbStanding after the old owner has won the race for a position.
+func (s *shardLog) absorbAfterLostRace(ctx context.Context, row catalog.ChainRow) (catalog.ChainRow, error) {
 	if err := s.rollback.pauseOldOwner(ctx); err != nil {
 		return row, err
 	}

@@ -158,7 +158,7 @@ func (a *assigner) confirm(ctx context.Context, s *shardLog) (_ *shardLog, err e
 const claimPatience = 500 * time.Millisecond
 
 // confirmUnlessOutage is confirm, but assumes that the claim is valid while the catalog is unavailable. The check
-// only spares the appends of a writer that was frozen an unknown outcome.
+// is not needed for safety. It lets a writer that was frozen forward an append, instead of failing it with an unknown outcome.
 func (a *assigner) confirmUnlessOutage(ctx context.Context, s *shardLog) (*shardLog, error) {
 	if a == nil {
 		return s, nil

@@ -26,8 +26,8 @@ const controlRoom = segment.MinSegmentBytes
 // is the oldest row that the shard has not given up, and beyond the end the next that
 // will be appended. One that stands is returned as it is.
 //
-// On return the consumer is published: it survives a takeover, and retention waits for it. Like
-// an AckShared append, the call therefore waits while the bucket or the catalog is unreachable.
+// On return the consumer is published: it survives a takeover, and retention waits for it.
+// The call therefore waits while the bucket or the catalog is unreachable.
 //
 // Nothing was written: *NotOwnerError, *segment.NameError, ErrTooManyConsumers (at most
 // segment.MaxConsumers a shard), *BackpressureError, ErrClosed. After anything else it

@@ -43,7 +43,7 @@
 //	           finish.go the CHECKPOINT
 //	outage     storer.go uploads and acknowledges while the publisher waits for the catalog, with
 //	           the guards in storercheck.go; placed.go has the slots that both share; storelevel.go
-//	           says when that is allowed; ownslot.go holds back a resumed term until it has a slot
+//	           decides when that is allowed; ownslot.go holds back a resumed term until it has a slot
 //	keep       lease.go; hydrate.go brings slots back; housekeep.go unlinks
 //	           what is published, and not held (holds.go); retention.go gives up
 //	read       index.go and frames.go: where rows lie; scan.go and pass.go read a segment

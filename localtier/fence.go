@@ -35,7 +35,7 @@ func (s *shardLog) fence(ctx context.Context, row catalog.ChainRow, closing bool
 		if errors.As(err, &taken) || errors.Is(err, errVanished) {
 			// The old owner was faster: its slot counts. Absorb it, and fence behind it with a
 			// new segment, for this one names the wrong predecessor.
-			if row, err = s.absorbWinner(ctx, row); err != nil || row.Closed {
+			if row, err = s.absorbAfterLostRace(ctx, row); err != nil || row.Closed {
 				return row, s.endedMeanwhile(ctx, row, err, closing)
 			}
 			continue

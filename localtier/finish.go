@@ -17,7 +17,7 @@ func (s *shardLog) finish(ctx context.Context, seg wal.SealedSegment) error {
 	if err := s.rollback.checkAfterLapse(ctx); err != nil {
 		return err
 	}
-	// Acknowledgements come first: they rest on the catalog, not on CHECKPOINT.
+	// Acknowledgements come first: they rest on the catalog or a stored slot, not on CHECKPOINT.
 	if !s.progress.isStored(seg.ID) {
 		s.sealer.Uploaded()
 	}

@@ -51,7 +51,7 @@ func (s *shardLog) publishMirrored(ctx context.Context, row catalog.ChainRow) (c
 		next, err := s.publishMirroredSegment(ctx, keys, row, extents)
 		var taken *occupiedError
 		if errors.As(err, &taken) || errors.Is(err, errVanished) || errors.Is(err, mirror.ErrAbsorbed) {
-			next, err = s.absorbWinner(ctx, row) // the old owner's own upload arrived first
+			next, err = s.absorbAfterLostRace(ctx, row) // the old owner's own upload arrived first
 		}
 		if err != nil {
 			return row, s.takeoverError("publish mirrored rows", err)

@@ -2,6 +2,7 @@ package localtier
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -18,8 +20,8 @@ const ownSlotPatience = 5 * time.Second
 // ownSlot holds back a resumed term until the chain has one of its slots, if necessary an empty one.
 //
 // A resume places no fence. If its directory is a copy, the writer of the original may have lost the catalog,
-// and may still be storing slots. Until then this term could miss acknowledged rows, so it serves no read, delete
-// or final refusal, and records no clean end. It is safe for concurrent use.
+// and may still be storing slots. Without a slot of its own, this term could miss acknowledged rows, so it serves
+// no read, delete or final refusal, and records no clean end. It is safe for concurrent use.
 type ownSlot struct {
 	*shardenv.Env
 	shard    ownSlotShard
@@ -46,6 +48,9 @@ func (o *ownSlot) await(ctx context.Context) error {
 	if !o.missing() {
 		return nil
 	}
+	if o.unsealed.Load() && o.chainEndsHere(ctx) {
+		return nil
+	}
 	limit := time.After(o.Delays().ForBoth(ownSlotPatience))
 	for {
 		changed := o.progress.nextChange()
@@ -61,6 +66,13 @@ func (o *ownSlot) await(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 	}
+}
+
+// chainEndsHere confirms the chain's end for one request, as a reader would. It keeps a full disk from stopping reads and deletes.
+func (o *ownSlot) chainEndsHere(ctx context.Context) bool {
+	next := o.shard.ChainRow().AbsorbedEnd
+	_, err := o.Bucket.Set.First().Head(ctx, segment.SlotKey(o.Chain, next))
+	return errors.Is(err, objstore.ErrNotFound) && checkNotCondemned(ctx, o.Env, next) == nil
 }
 
 // retry seals the term's first segment, if a full disk prevented that at the start. The next call retries after a failure.

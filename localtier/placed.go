@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -71,6 +72,9 @@ func (s *shardLog) withFooter(ctx context.Context, seg wal.SealedSegment, slot *
 		return standing, nil
 	}
 	standing, err := absorb.Read(ctx, s.bucket, s.chain, slot.at)
+	if errors.Is(err, absorb.ErrStructural) {
+		return standing, s.storedSlotCorrupt(seg)
+	}
 	if err != nil {
 		return standing, err
 	}
@@ -78,6 +82,13 @@ func (s *shardLog) withFooter(ctx context.Context, seg wal.SealedSegment, slot *
 		return standing, &occupiedError{key: slot.key, info: standing.Info}
 	}
 	return standing, nil
+}
+
+// storedSlotCorrupt halts the shard, because its later slots build on that one.
+func (s *shardLog) storedSlotCorrupt(seg wal.SealedSegment) error {
+	halt := s.halted("publish", fmt.Errorf("segment %d was acknowledged from a slot that is now corrupt in the bucket", seg.ID))
+	halt.Next = "its rows are still on this disk: keep the directory, stop all processes and run strandline rebuild (see docs/recovery.md)"
+	return halt
 }
 
 func (p *progress) placedAt(id, at segment.ID) *placed {

@@ -250,7 +250,7 @@ func (s *shardLog) lookAgain(ctx context.Context) error {
 // standing makes sure that the segment's slot stands at the position.
 func (s *shardLog) standing(ctx context.Context, seg wal.SealedSegment, at segment.ID) (absorb.Standing, error) {
 	if s.progress.isStored(seg.ID) && s.progress.placedAt(seg.ID, at) == nil {
-		return absorb.Standing{}, s.halted("publish", fmt.Errorf("segment %d was acknowledged from a slot that was then found corrupt in the bucket", seg.ID))
+		return absorb.Standing{}, s.storedSlotCorrupt(seg) // another process has voided it
 	}
 	var standing absorb.Standing
 	slot, err := s.placeOnce(ctx, seg, at, s.syncing)
@@ -283,7 +283,7 @@ func (s *shardLog) answers(ctx context.Context, at segment.ID) error {
 }
 
 // build bundles the sealed file and places it. Nothing is sent below absorbed_end:
-// at is the row's.
+// at is the row's, or follows the last stored slot.
 func (s *shardLog) build(ctx context.Context, seg wal.SealedSegment, at segment.ID, turn uploadTurn) (_ absorb.Standing, err error) {
 	defer turn.partsSent()
 	f, size, err := s.openSealed(seg, turn.syncing)

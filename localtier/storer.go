@@ -12,7 +12,6 @@ import (
 	"github.com/strandline/strandline/localtier/internal/sealing"
 	"github.com/strandline/strandline/localtier/internal/shardenv"
 	"github.com/strandline/strandline/localtier/wal"
-	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -140,24 +139,27 @@ func (s *storer) storeUntilCaughtUp(ctx context.Context) {
 			return
 		}
 		err := s.store(ctx, seg, at, &successor)
-		_, bucketFailed := errors.AsType[*objstore.Error](err)
 		switch {
 		case err == nil:
 			tries = 0
 			successor.yieldIfSeen(ctx)
-		case bucketFailed:
-			s.cfg.pauseInOutage(ctx, tries, err)
-			tries++
-		case ctx.Err() == nil:
-			// Only the catalog can tell what became of the chain. The wait also ends if the shard stops.
-			if !errors.Is(err, errAgain) {
-				s.shard.NoteFailure("acknowledge rows without the catalog", err)
-			}
-			if s.shard.WaitShared(ctx, seg.ID) != nil {
+		case errors.Is(err, errAgain):
+		case needsCatalog(err):
+			s.shard.NoteFailure("acknowledge rows without the catalog; appends wait for it", err)
+			if s.shard.WaitShared(ctx, seg.ID) != nil { // the shard has stopped
 				return
 			}
+		default:
+			s.cfg.pauseInOutage(ctx, tries, err)
+			tries++
 		}
 	}
+}
+
+// needsCatalog reports whether a retry cannot help, because only the catalog can tell what became of the chain.
+func needsCatalog(err error) bool {
+	_, occupied := errors.AsType[*occupiedError](err)
+	return occupied || errors.Is(err, errVanished) || errors.Is(err, errCut) || isFatal(err)
 }
 
 // awaitSegment returns the next segment to store and its position, or false once the storer is not needed.

@@ -257,6 +257,9 @@ func TestACopiedDiskServesNothingBeforeItsOwnSlot(t *testing.T) {
 		if _, next, err := clone.LocalShard(f.Context(), 0); !errors.Is(err, catalog.ErrUnavailable) {
 			f.Errorf("the copy serves rows before %d (%v), although the original has acknowledged row 2", next, err)
 		}
+		if _, _, err := clone.pausePrefixes(f.Context(), []string{""}); !errors.Is(err, catalog.ErrUnavailable) {
+			f.Errorf("the pause for a prefix delete returned %v", err)
+		}
 		unblock()
 		f.Log(clone.Close(f.Context()))
 		if clean, err := stranded.CleanTerms(f.Context(), f.cat, firstChain); err != nil || len(clean) > 0 {
@@ -280,6 +283,51 @@ func TestStoredSlotsSurviveTheirWriter(t *testing.T) {
 			})
 		})
 	}
+}
+
+// storeSlots leaves a dead owner's stored slots after the chain's end.
+func (f *fleet) storeSlots(n int) {
+	a := f.start("a", separately)
+	a.noCatalog.Store(true)
+	for range n {
+		noError(f.T, a.putWithin("s", AckShared))
+	}
+	a.kill()
+}
+
+func (f *fleet) absorbAsOwner(driver objstore.Driver) (absorb.Report, error) {
+	row, bucket := f.chainRow(), absorb.Bucket{Set: objstore.Set{newStore(f.T, driver)}, Class: segment.ClassStandard}
+	return absorb.All(f.Context(), f.cat, bucket, firstChain, absorb.Caller{Owner: row.Owner, Term: row.Term})
+}
+
+func TestSlotsThatAreStoredDuringACatchUpAreNoRollback(t *testing.T) {
+	withOutages(t, func(f *fleet) {
+		f.storeSlots(2)
+		done, err := f.absorbAsOwner(faultstore.Wrap(f.mem, func(c faultstore.Call) faultstore.Fault {
+			if c.N == 1 { // as if both were uploaded just after this request
+				return faultstore.Fault{Kind: faultstore.NotApplied, Err: objstore.ErrNotFound}
+			}
+			return faultstore.Fault{}
+		}))
+		if err != nil || done.Absorbed != 2 {
+			f.Errorf("got %+v and %v", done, err)
+		}
+	})
+}
+
+func TestACorruptSlotBeforeStoredRowsIsNotVoided(t *testing.T) {
+	withOutages(t, func(f *fleet) {
+		f.storeSlots(2)
+		first, store := f.chainRow().AbsorbedEnd, newStore(f.T, f.mem)
+		key := segment.SlotKey(firstChain, first)
+		_, err := store.Delete(f.Context(), []string{key})
+		noError(f.T, err)
+		_, err = store.PutOnce(f.Context(), key, make([]byte, 4096), nil)
+		noError(f.T, err)
+		if _, err := f.absorbAsOwner(f.mem); err == nil || !strings.Contains(err.Error(), key) || f.chainRow().AbsorbedEnd != first {
+			f.Errorf("got %v and the chain %+v, want the position left for a restored object", err, f.chainRow())
+		}
+	})
 }
 
 func TestStoredFootersStayWithinTheirLimit(t *testing.T) {

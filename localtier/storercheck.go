@@ -39,7 +39,7 @@ func checkNotCondemned(ctx context.Context, env *shardenv.Env, at segment.ID) er
 		return err
 	}
 	if head != nil && at < head.Condemned {
-		return fmt.Errorf("position %d of chain %s was already used, so another writer has probably taken the shard", at, env.Chain)
+		return fmt.Errorf("position %d of chain %s: %w", at, env.Chain, errVanished)
 	}
 	return nil
 }

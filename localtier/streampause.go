@@ -82,6 +82,11 @@ func (w *Writer) pausePrefixes(ctx context.Context, prefixes []string) (shards [
 
 // apply begins the pause in some shards, and publishes the rows that it covers.
 func (p *streamPause) apply(ctx context.Context, logs []*shardLog) (shards []segment.Shard, resume func(), err error) {
+	for _, s := range logs {
+		if err := s.ownSlot.await(ctx); err != nil {
+			return nil, nil, err
+		}
+	}
 	paused := 0
 	release := func() {
 		for _, s := range logs[:paused] {

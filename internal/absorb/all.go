@@ -80,6 +80,9 @@ func next(ctx context.Context, cat Catalog, footers *readAhead, row catalog.Chai
 		if err := refuseVoid(found); err != nil {
 			return false, err
 		}
+		if err := refuseVoidBeforeRows(ctx, b, &row, found); err != nil {
+			return false, err
+		}
 		voided, err := Void(ctx, cat, b, found, who)
 		if err == nil && !voided.Already {
 			done.Voided++

@@ -34,6 +34,10 @@ func pastEnd(ctx context.Context, cat Catalog, b Bucket, row catalog.ChainRow) (
 	if err != nil {
 		return false, err
 	}
+	// An owner without the catalog may have stored both slots since the first was found missing.
+	if _, err := b.Set.First().Head(ctx, key); !errors.Is(err, objstore.ErrNotFound) {
+		return err == nil, err
+	}
 	now, err := cat.Chain(ctx, row.Chain)
 	if err != nil || now.AbsorbedEnd != row.AbsorbedEnd {
 		return err == nil, err
@@ -57,6 +61,35 @@ func replicaWith(ctx context.Context, b Bucket, key string) (found *objstore.Sto
 	}
 	return found
 }
+
+// refuseVoidBeforeRows fails if the next slot has rows and builds on a corrupt one. Both may have been acknowledged
+// during a catalog outage, and a void would leave no way to register the later ones.
+func refuseVoidBeforeRows(ctx context.Context, b Bucket, row *catalog.ChainRow, f *Finding) error {
+	if !segment.IsStructural(f.Err) {
+		return nil
+	}
+	after, err := Read(ctx, b, f.Chain, f.ID+1)
+	if errors.Is(err, objstore.ErrNotFound) || errors.Is(err, ErrStructural) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if slot := after.Footer.Slot; slot.Prev == row.LastUUID || slot.Next == slot.Base {
+		return nil
+	}
+	return &corruptTailError{corrupt: f.Key, next: after.Key}
+}
+
+// corruptTailError matches catalog.ErrRolledBack, because only a rebuild gets past it.
+type corruptTailError struct{ corrupt, next string }
+
+func (e *corruptTailError) Error() string {
+	return fmt.Sprintf("the uploaded segment %s is corrupt, and %s builds on it, so neither can be registered; restore the first from a replica or an earlier version, or stop all processes and run `strandline rebuild` (see docs/recovery.md)",
+		e.corrupt, e.next)
+}
+
+func (*corruptTailError) Unwrap() error { return catalog.ErrRolledBack }
 
 // refuseVoid fails for a valid slot with rows. Its writer saw a different predecessor
 // registered, so the catalog has lost commits and the rows may have been acknowledged.

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/strandline/strandline/coldload"
@@ -85,16 +86,18 @@ func (e *epoch) readTails(ctx context.Context, streams []*streamops.Backlog) err
 	return e.readMirroredTails(ctx, others)
 }
 
-// markLocalRowsElsewhere makes the lag of a stream an estimate if another process may have local rows of it.
+// markLocalRowsElsewhere makes the lag of a stream an estimate if another process may have local rows of it,
+// or the bucket has rows that the catalog lacks.
 func (e *epoch) markLocalRowsElsewhere(ctx context.Context, streams map[string]*streamops.Backlog) {
-	complete := map[segment.Chain]bool{}
+	chains := map[segment.Chain]bool{}
+	for name := range streams {
+		chains[e.ChainOf(name)] = true
+	}
+	origins := e.rows.ChainOrigins(ctx, slices.Collect(maps.Keys(chains)))
 	for name, s := range streams {
-		chain := e.ChainOf(name)
-		if _, known := complete[chain]; !known {
-			complete[chain] = e.rows.NeedsNoOwner(e.rows.RecordedOrigin(ctx, chain))
-		}
-		// Groups do not fetch local rows.
-		s.Tail.Failed = s.Tail.Failed || !complete[chain] && !chainread.MayBePartition(name)
+		origin := origins[e.ChainOf(name)]
+		mayHaveLocalRows := !e.rows.NeedsNoOwner(origin) && !chainread.MayBePartition(name) // groups do not fetch those
+		s.Tail.Failed = s.Tail.Failed || mayHaveLocalRows || origin.Unconfirmed != nil
 	}
 }
 

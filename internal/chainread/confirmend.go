@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/recovery/witness"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -26,6 +27,8 @@ const (
 	absorbWait                     = 5 * time.Second
 	firstAbsorbPoll, maxAbsorbPoll = 5 * time.Millisecond, 250 * time.Millisecond
 	probesAtOnce                   = 16
+	// A probe that took slowFailure to fail is not repeated for retryProbeAfter, so that reads go to the owner at once.
+	slowFailure, retryProbeAfter = time.Second, 5 * time.Second
 )
 
 // EndFinder is the part of a *witness.Monitor that reads use.
@@ -74,13 +77,18 @@ func (r *Reader) ConfirmEnds(ctx context.Context, rows []catalog.ChainRow) []err
 }
 
 // UnlessUnchecked is for a request that accepts only published rows, and so must work without the first bucket.
-// It drops a failure of ConfirmEnd, unless that has found slots which the catalog lacks.
+// It drops a failure of ConfirmEnd only if that bucket could not be probed at all.
 func UnlessUnchecked(err error) error {
-	if awaitsRegistration(err) {
-		return err
+	if _, unprobed := errors.AsType[unprobedError](err); unprobed {
+		return nil
 	}
-	return nil
+	return err
 }
+
+// unprobedError is a failure of the bucket before a probe has found any slot.
+type unprobedError struct{ error }
+
+func (e unprobedError) Unwrap() error { return e.error }
 
 // confirmPublished makes a read of published rows include the stored slots, even at their owner.
 func (v *View) confirmPublished(ctx context.Context, q *Query) error {
@@ -138,6 +146,9 @@ func (t *bucketTail) mayHaveRowsOf(stream string) bool {
 func (r *Reader) probeTail(ctx context.Context, row *catalog.ChainRow) (bucketTail, error) {
 	for from := row.AbsorbedEnd; ; {
 		end, err := r.Ends.FindEnd(ctx, row.Chain, from)
+		if bucketFailed := err != nil && catalog.KindOf(err) == nil; bucketFailed && end.Next == from {
+			return bucketTail{}, unprobedError{err}
+		}
 		if err != nil {
 			return bucketTail{}, err
 		}
@@ -199,6 +210,7 @@ type sharedProbe struct {
 	finished uint64 // the number of the probe that has this result
 	tail     bucketTail
 	err      error
+	retryAt  time.Time
 }
 
 func (p *sharedProbe) run(ctx context.Context, probe func() (bucketTail, error)) (bucketTail, error) {
@@ -211,13 +223,17 @@ func (p *sharedProbe) run(ctx context.Context, probe func() (bucketTail, error))
 	case <-ctx.Done():
 		return bucketTail{}, fmt.Errorf("check the bucket for the newest rows: %w", context.Cause(ctx))
 	}
-	if p.finished > earlier {
+	if p.finished > earlier || time.Now().Before(p.retryAt) {
 		return p.tail, p.err
 	}
-	number := p.begun.Add(1)
+	number, began := p.begun.Add(1), time.Now()
 	tail, err := probe()
-	if ctx.Err() == nil { // otherwise the failure is only this read's
-		p.finished, p.tail, p.err = number, tail, err
+	if ctx.Err() != nil { // the failure is only this read's
+		return tail, err
+	}
+	p.finished, p.tail, p.err = number, tail, err
+	if errors.Is(err, objstore.ErrUnavailable) && time.Since(began) >= slowFailure {
+		p.retryAt = time.Now().Add(retryProbeAfter)
 	}
 	return tail, err
 }

@@ -1,6 +1,7 @@
 package chainread
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -167,6 +168,23 @@ func (r *Reader) OriginsOf(ctx context.Context, rows []catalog.ChainRow) []Origi
 	}
 	for i, err := range r.ConfirmEnds(ctx, needEnd) {
 		origins[i].noteEnd(err)
+	}
+	return origins
+}
+
+// ChainOrigins is OriginsOf for a caller that has not read the chains' rows.
+func (r *Reader) ChainOrigins(ctx context.Context, chains []segment.Chain) map[segment.Chain]Origin {
+	origins := map[segment.Chain]Origin{}
+	if len(chains) == 0 {
+		return origins
+	}
+	rows, err := r.Catalog.Chains(ctx)
+	for _, c := range chains {
+		origins[c] = Origin{Chain: c, Err: cmp.Or(err, catalog.ErrNotFound)}
+	}
+	rows = slices.DeleteFunc(rows, func(row catalog.ChainRow) bool { return !slices.Contains(chains, row.Chain) })
+	for _, o := range r.OriginsOf(ctx, rows) {
+		origins[o.Chain] = o
 	}
 	return origins
 }

@@ -69,8 +69,9 @@ type Tail struct {
 	// after a crash. An owner stores more while a separate catalog is unavailable.
 	Unregistered int
 
-	last     *segment.Footer // of the last of them
-	separate bool            // see catalog.Server
+	last          *segment.Footer // of the last of them
+	separate      bool            // see catalog.Server
+	frozenStandby bool            // the catalog is a standby that did not advance in time
 }
 
 // HasRows reports whether the unregistered slots may hold rows.
@@ -78,7 +79,11 @@ func (t Tail) HasRows() bool { return t.Unregistered > 1 || t.last != nil && len
 
 // Incomplete returns an error if the catalog has lost slots, and reads would omit their rows until they are replayed.
 // That is certain only for a catalog inside the process, whose writers create a slot after its predecessor is registered.
+// It also fails for a standby that has stopped following its primary.
 func (t Tail) Incomplete() error {
+	if t.frozenStandby {
+		return fmt.Errorf("%w: this standby lacks the newest uploads of shard %d and is not advancing; check the primary and its replication", catalog.ErrUnavailable, t.Row.Shard)
+	}
 	if t.Unregistered < 2 || t.separate {
 		return nil
 	}
@@ -104,7 +109,7 @@ func CheckChain(ctx context.Context, cat catalog.Catalog, store *objstore.Store,
 	if err != nil || end.Last == nil {
 		return t, err
 	}
-	// Only a row read after the slots can contradict them. Terms never fall along a chain, so the last slot suffices.
+	// Only a row read after the slots can contradict them. Each builds on its predecessor, so the last one suffices.
 	if t.Row, err = cat.Chain(ctx, c); err != nil {
 		return t, err
 	}

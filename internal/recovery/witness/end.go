@@ -21,11 +21,11 @@ type End struct {
 }
 
 // FindEnd searches the chain's first bucket from a position on. It costs one GET if that has no slot, and
-// two if it has the last one. No response is cached.
+// two if it has the last one. No response is cached. After an error, End has the slots that were found until then.
 func (m *Monitor) FindEnd(ctx context.Context, c segment.Chain, from segment.ID) (End, error) {
 	store, err := m.firstBucket(ctx, c)
 	if err != nil {
-		return End{}, err
+		return End{Next: from}, err
 	}
 	return findEnd(from, func(id segment.ID) (footer *segment.Footer, exists bool, _ error) {
 		err := latency.Within(ctx, m.delays().ForBucket(probePatience), func(ctx context.Context) error {
@@ -79,7 +79,7 @@ func findEnd(from segment.ID, read func(segment.ID) (_ *segment.Footer, exists b
 		}
 		footer, exists, err := read(id)
 		if err != nil {
-			return End{}, err
+			return end, err
 		}
 		if exists {
 			end = End{Next: id + 1, Last: footer}

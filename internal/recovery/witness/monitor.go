@@ -208,6 +208,7 @@ func (m *Monitor) checkChain(ctx context.Context, epochs []catalog.Topology, c s
 			return err == nil && catalog.CheckHead(cursors(&row), tail.Row) != nil
 		}
 		if !m.await(ctx, time.Until(end), advanced) {
+			tail.frozenStandby = mayBeStandby
 			return tail, err
 		}
 		if m.Standby != nil && m.Standby(ctx) {
