@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -22,7 +23,7 @@ func (e *epoch) redirectAppend(ctx context.Context, stream string) error {
 		brief, cancel := context.WithTimeout(ctx, e.Delays().ForCatalog(redirectPatience))
 		defer cancel()
 		err := e.localView().ServedElsewhere(brief, stream)
-		if ctx.Err() != nil || !IsOutage(err) {
+		if ctx.Err() != nil || !chainread.IsOutage(err) {
 			return err
 		}
 		e.peers.noteFailedLookup()
