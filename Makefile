@@ -39,7 +39,7 @@ RACE_SHORT_PKGS = ./localtier/... ./internal/broker ./internal/chainread ./inter
 LARGE_TESTS = GroupWritePagesInAnyOrder
 
 .PHONY: help build image release tools test test-long test-cluster test-disk test-part test-postgres test-packages test-rest test-sim test-sim-long checks release-check compile race race-compile race-short
-.PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-kafka bench-gameday bench-check manifests deploy-check kafka-check verifycopy-check demo sim soak soak-real e2e clean
+.PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-kafka bench-gameday bench-outage bench-check manifests deploy-check kafka-check verifycopy-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -151,6 +151,9 @@ GAMEDAY_FLAGS = -events '$(EVENTS)' -scale $(or $(SCALE),1) -binary '$(abspath $
 
 bench-gameday: ## what a Java application sees of failures, on Strandline and Apache Kafka (Linux; about an hour; EVENTS= SETUPS= SCALE= BINARY= DIR=)
 	$(GO) test ./internal/harness/cluster -run '^$$' -bench '^BenchmarkGameDay$$' -benchtime 1x -timeout 0 -setups '$(SETUPS)' $(GAMEDAY_FLAGS)
+
+bench-outage: ## what HTTP, OTLP and Java producers see of database outages (Linux; about 15 minutes; EVENTS= SCALE= PARTITIONS= BINARY= DIR=)
+	$(GO) test ./internal/harness/cluster -run '^$$' -bench '^BenchmarkOutage$$' -benchtime 1x -timeout 0 -partitions $(or $(PARTITIONS),2000) $(GAMEDAY_FLAGS)
 
 bench-check: ## build and test the bench module
 	cd tools/bench && $(GOTEST) ./...

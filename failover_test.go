@@ -14,6 +14,7 @@ import (
 
 	"github.com/strandline/strandline"
 	"github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/pgserver"
 	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/localtier"
@@ -91,6 +92,22 @@ func TestReplaceACrashedProgram(t *testing.T) {
 	for i := range victimStreams {
 		got, err := payloads(t.Context(), db, fmt.Sprint("s", i), strandline.ReadOptions{})
 		if want := []string{"before", "before", "after"}; err != nil || !slices.Equal(got, want) {
+			t.Errorf("stream %d has %q, %v; want %q", i, got, err, want)
+		}
+	}
+}
+
+func TestAppendDuringADatabaseOutage(t *testing.T) {
+	effort.Long(t)
+	t.Parallel()
+	database := pgserver.Start(t, pgserver.Options{})
+	db := open(t, strandline.Options{Dir: t.TempDir(), Catalog: database.NewDatabase(t), Stores: []string{"file://" + t.TempDir()}})
+	noError(t, database.Kill())
+	appendToEach(t, db, "during")
+	noError(t, database.Restart(t.Context()))
+	for i := range victimStreams {
+		got, err := payloads(t.Context(), db, fmt.Sprint("s", i), strandline.ReadOptions{})
+		if want := []string{"during"}; err != nil || !slices.Equal(got, want) {
 			t.Errorf("stream %d has %q, %v; want %q", i, got, err, want)
 		}
 	}

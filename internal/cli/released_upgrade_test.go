@@ -35,7 +35,7 @@ func TestRollingUpgrade(t *testing.T) {
 	for _, engine := range []string{"sqlite", "postgres"} {
 		t.Run(engine, func(t *testing.T) {
 			t.Parallel()
-			u := startUpgrade(t, engine, released)
+			u := startUpgrade(t, newDataSet(t, engine), released)
 			u.check("released-writers", current)
 			u.replace(0, syscall.SIGTERM, current)
 			if engine == "postgres" { // SQLite does not show the release of a process
@@ -75,8 +75,8 @@ type upgrade struct {
 	rows         string // appended over HTTP to one stream of each shard
 }
 
-func startUpgrade(t *testing.T, engine, binary string) *upgrade {
-	u := &upgrade{dataSet: newDataSet(t, engine), t: t}
+func startUpgrade(t *testing.T, d *dataSet, binary string) *upgrade {
+	u := &upgrade{dataSet: d, t: t}
 	runProgram(t, binary, u.args("topology", "set", "--shards", "2")...)
 	if u.mirrors() {
 		runProgram(t, binary, u.args("mirror", "enable", "--yes")...)

@@ -29,6 +29,11 @@ func (r *run) freeze(p *Process, d time.Duration) {
 }
 
 func (r *run) freezePostgres(d time.Duration) {
+	defer r.suspendPostgres()()
+	r.sleep(d)
+}
+
+func (r *run) suspendPostgres() (resume func()) {
 	pids := r.site.primary.PIDs()
 	signal := func(s syscall.Signal) {
 		for _, pid := range pids {
@@ -36,8 +41,7 @@ func (r *run) freezePostgres(d time.Duration) {
 		}
 	}
 	signal(syscall.SIGSTOP)
-	defer signal(syscall.SIGCONT)
-	r.sleep(d)
+	return func() { signal(syscall.SIGCONT) }
 }
 
 // restart ends a process with SIGKILL or SIGTERM and starts it on the same disk. A static writer

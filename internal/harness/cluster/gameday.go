@@ -77,6 +77,8 @@ type gameDay struct {
 	outages    periods  // when no service is possible
 	round      *outcome // the current or last one
 	lastReread time.Time
+
+	afterOutage func() // may be nil
 }
 
 // play is an event in a round.
@@ -185,12 +187,15 @@ func (r *run) within(limit, interval time.Duration, holds func() bool) bool {
 	return true
 }
 
-// outage marks the time that f takes as one in which no service can be expected.
+// outage marks the time that f takes as one in which no service can be expected, except for appends if only the database fails.
 func (g *gameDay) outage(f func()) {
 	defer g.outages.begin()()
 	began := time.Now()
 	f()
 	g.event("  an outage of %.1f s ends", time.Since(began).Seconds())
+	if g.afterOutage != nil {
+		g.afterOutage()
+	}
 }
 
 func (g *gameDay) scaled(d time.Duration) time.Duration { return time.Duration(float64(d) * g.scale) }

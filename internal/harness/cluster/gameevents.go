@@ -24,7 +24,8 @@ const (
 	usesPeerLinks                   // it breaks the links between writers
 	promotes                        // it replaces PostgreSQL's primary
 
-	killsOne = hitsOne | endsVictim
+	killsOne     = hitsOne | endsVictim
+	databaseOnly = usesDatabase | movesNothing
 )
 
 // gameEvent is a failure or planned work. It restores what it broke before it returns.
@@ -40,7 +41,6 @@ type gameEvent struct {
 func (e gameEvent) has(t trait) bool { return e.traits&t != 0 }
 
 func gameEvents() []gameEvent {
-	const databaseOnly = usesDatabase | movesNothing
 	return []gameEvent{
 		{"calm", 3, onKafka | movesNothing, (*gameDay).calm, "Nothing"},
 		{"stall", 4, onKafka | hitsOne | movesNothing, (*gameDay).stallBroker, "A broker stalls for 1 s, five times"},
@@ -58,7 +58,10 @@ func gameEvents() []gameEvent {
 		{"promote", 5, databaseOnly | promotes, (*gameDay).crashPrimary, "The primary crashes, and is replaced after 5 s"},
 		{"promote-silent", 15, databaseOnly | promotes, (*gameDay).losePrimaryHost, "The primary's host vanishes, and is replaced after 5 s"},
 		{"zone", 12, onKafka | killsOne | usesDatabase | fixedTarget | promotes, (*gameDay).loseZone, "A broker, its disk and the primary (or active controller) are lost"},
-		{"standby-dies", 5, databaseOnly, (*gameDay).crashStandby, "The only synchronous standby is down for 30 s"},
+		{"standby-dies", 5, databaseOnly, lasting(30*time.Second, (*gameDay).killStandby), "The only synchronous standby is down for 30 s"},
+		{"pg-stopped", 10, databaseOnly, lasting(30*time.Second, (*gameDay).stopDatabase), "The primary is stopped for 30 s"},
+		{"pg-frozen", 10, databaseOnly, lasting(30*time.Second, (*gameDay).freezeDatabase), "The primary is frozen for 30 s"},
+		{"pg-full", 10, databaseOnly, lasting(30*time.Second, (*gameDay).exhaustConnections), "The primary has no free connection for 30 s"},
 		{"bucket-stale", 10, hitsOne, (*gameDay).staleBucket, "A broker's open connections to the bucket go silent"},
 		{"cut-bucket", 15, hitsOne, (*gameDay).cutBucket, "A broker cannot reach the bucket for 45 s"},
 		{"slow-catalog", 15, hitsOne, slowDatabase(700 * time.Millisecond), "A broker's round trips to the database take 0.7 s longer"},
@@ -238,14 +241,6 @@ func (g *gameDay) loseZone(h *host) {
 	h.startEmpty()
 }
 
-func (g *gameDay) crashStandby(*host) {
-	g.outage(func() {
-		g.must(g.site.standby.Kill())
-		g.sleep(g.scaled(30 * time.Second))
-		g.ours.restartDatabase(g.site.standby)
-	})
-}
-
 // promoteAfterIsolation loses the commits that were waiting for the standby.
 func (g *gameDay) promoteAfterIsolation(*host) {
 	g.outage(func() {
@@ -262,7 +257,7 @@ func (g *gameDay) promoteAfterIsolation(*host) {
 func catalogOutage(d time.Duration) func(*gameDay, *host) {
 	return func(g *gameDay, _ *host) {
 		g.outage(func() {
-			defer g.cutEveryHost(func(h *host) []*Gate { return h.catalog })()
+			defer g.cutDatabase()()
 			end := time.Now().Add(g.scaled(d))
 			if g.ours != nil {
 				g.ours.failOver(0)

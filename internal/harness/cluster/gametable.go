@@ -13,6 +13,9 @@ import (
 // writableTarget is how soon after a crash every shard should accept appends.
 const writableTarget = 3 * time.Second
 
+// appendTarget is the longest pause of a producer while only the database fails.
+const appendTarget = 3 * time.Second
+
 // entryAllowance is how much an entry may add to a pause.
 const entryAllowance = 2 * time.Second
 
@@ -66,7 +69,11 @@ func (g *gameDay) tableRow(e gameEvent, o *outcome) []string {
 	}
 	cells := []string{"`" + e.name + "`", e.summary, secondsCell(outage)}
 	for s := range stages {
-		cells = append(cells, measured(s.String(), o.longestPause(s), target+s.allowance()))
+		limit := target + s.allowance()
+		if s == acknowledged && e.traits&databaseOnly == databaseOnly {
+			limit = appendTarget
+		}
+		cells = append(cells, measured(s.String(), o.longestPause(s), limit))
 	}
 	cells = append(cells, measured("writable", o.writable, writableTarget))
 	if g.setup == setupKafka {
