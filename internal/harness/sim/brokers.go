@@ -43,7 +43,7 @@ func (s *Sim) startCallers() {
 	for _, name := range sortedKeys(s.cfg.callers()) {
 		s.begin(name)
 	}
-	if s.cfg.incident == nil && !s.cfg.isSlow() {
+	if s.cfg.incident == nil && !s.cfg.isSlow() && s.cfg.outageOnly == nil {
 		s.in(s.between(10*time.Second, s.cfg.Span), s.eventTerm)
 		s.in(s.between(10*time.Second, s.cfg.Span), s.freezeOwner)
 		s.in(s.between(10*time.Second, s.cfg.Span/2), s.loseOwnersDisk)

@@ -71,6 +71,9 @@ func (s stepServer) Timeline(ctx context.Context) (string, error) {
 // verb makes one verb.
 func (p *process) verb(ctx context.Context, v verbs.Verb, do func(context.Context) error) error {
 	p.delayTaker(ctx, v.Name)
+	if v.Name == "Chain" || v.Name == "ListState" {
+		p.countWait()
+	}
 	delay := p.sim.cfg.slow.catalogDelay(v.Mutates)
 	p.travel(ctx, delay)
 	if err := ctx.Err(); err != nil {

@@ -45,6 +45,9 @@ type checker struct {
 	erasures erasureLedger
 	changes  uint64
 
+	storedNext map[segment.Chain]segment.Seq // after the last stored slot that has joined the history
+	condemned  map[segment.Chain]segment.ID  // by the chain's head
+
 	lives map[string][]segment.Pos // by stream: the position after its last row, each time it was forgotten
 	ends  map[string]segment.Pos   // likewise, for the streams in the catalog
 
@@ -79,6 +82,7 @@ func newChecker(s *Sim) *checker {
 		sim: s, model: s.model, objects: map[string]*content{}, named: map[string]bool{}, died: map[string]time.Time{},
 		rows: map[segment.Chain]catalog.ChainRow{}, live: map[string]segment.Pos{}, trims: map[string]segment.Pos{},
 		asked: map[segment.Chain]segment.Seq{}, removed: map[segment.Chain]bool{}, owners: map[termOf]string{}, doomed: map[string]bool{}, burnedIn: map[string]int{}, lost: map[string]*content{}, promised: newPromises(),
+		storedNext: map[segment.Chain]segment.Seq{}, condemned: map[segment.Chain]segment.ID{},
 		carriedClaims: map[string][]assign.Claim{}, backups: newBackupModel(), deletes: map[string][]streamDelete{},
 	}
 }
@@ -177,6 +181,9 @@ func (k *checker) written(p *process, key string) {
 			k.published(parsed)
 		}
 	case segment.KeyStream, segment.KeyPack:
+	case segment.KeyHead:
+		k.headWritten(parsed.Chain)
+		return
 	case segment.KeyJournal:
 		k.journaled(key)
 		return
@@ -235,6 +242,9 @@ func (k *checker) acknowledged(p *process, recs []*record, res localtier.Result,
 	for i, r := range recs {
 		r.acked, r.chain, r.term, r.seq = ack, chain, res.Term, res.First+segment.Seq(i)
 		k.issued(p, r)
+		if ack != localtier.AckLocal {
+			k.acknowledgedFromBucket(r)
+		}
 		past := r.seq <= h.last()
 		switch {
 		case past && r.inHistory:

@@ -18,7 +18,7 @@ const (
 	ruleFollow   Rule = "follow"   // every row arrives once and in order, or a fork or trim is reported
 	ruleCursor   Rule = "cursor"   // no live row is skipped without an error
 	ruleRead     Rule = "read"     // a read has every row acknowledged before it began, or fails
-	ruleVisible  Rule = "visible"  // a row is read only once it is published or mirrored, or a local one needs it
+	ruleVisible  Rule = "visible"  // a row is read only once it is published, stored or mirrored, or a local one needs it
 )
 
 const codeNoResponse = "no response"
@@ -88,7 +88,7 @@ func (k *checker) watchUnpublished() func() []*record {
 	return func() []*record { return slices.Concat(pending, k.model.records[known:]) }
 }
 
-// received checks that each row of a response is published or mirrored, unless its shard had an
+// received checks that each row of a response is published, stored or mirrored, unless its shard had an
 // unpublished local row during the request.
 func (k *checker) received(c *httpClient, lines []line, began time.Time, unpublished func() []*record) {
 	epochs := k.sim.epochs()
@@ -106,8 +106,11 @@ func (k *checker) received(c *httpClient, lines []line, began time.Time, unpubli
 			continue
 		}
 		c.revealed[row] = slices.ContainsFunc(pending, func(r *record) bool { return r.askedLocal && segment.ShardOf(r.stream, top.Shards) == shard })
-		if !c.revealed[row] && !rec.mirrored && !rec.was {
-			k.violated(ruleVisible, "%s received %s of %q before it was published or mirrored", c.p.name, row.at, rec.stream)
+		if c.revealed[row] || rec.mirrored || rec.was {
+			continue
+		}
+		if k.reveal(rec); !k.model.stream(rec.stream).has(row) {
+			k.violated(ruleVisible, "%s received %s of %q before it was published, stored or mirrored", c.p.name, row.at, rec.stream)
 		}
 	}
 }

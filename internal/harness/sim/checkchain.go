@@ -128,8 +128,10 @@ func (k *checker) absorbed(v memory.View, row *catalog.ChainRow, id segment.ID) 
 		return
 	}
 	h := k.model.chain(row.Chain)
-	next := slot.First // the history may be ahead by mirrored rows
-	if next > h.last()+1 || next <= h.last() && !k.sim.cfg.mirror {
+	k.countStored(row, slot)
+	next := slot.First
+	mayBeAhead := k.sim.cfg.mirror || next < k.storedNext[row.Chain]
+	if next > h.last()+1 || next <= h.last() && !mayBeAhead {
 		k.violated("I8", "chain %s: slot %d begins at seq %d, the history ends at %d", row.Chain, id, slot.First, h.last())
 		return
 	}

@@ -8,12 +8,15 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// published: slot n+1 is not sent before slot n is absorbed (03 §2). The catalog does not
+// published: slot n+1 is not sent before slot n is absorbed (03 §2) or, with a separate catalog, is in the bucket. The catalog does not
 // change while the step is checked, so absorbed_end is what it was when the slot came to
 // stand; a request that was held up comes to a lower position, never to a higher one.
 func (k *checker) published(slot segment.Key) {
 	row, ok := k.rows[slot.Chain]
 	if !ok || slot.ID <= row.AbsorbedEnd {
+		return
+	}
+	if !k.sim.cfg.embedded && k.sim.mem.stands(segment.SlotKey(slot.Chain, slot.ID-1)) {
 		return
 	}
 	for _, former := range k.sim.back.former { // its owner may know more than the catalog
@@ -79,6 +82,19 @@ func (k *checker) headSays(slot segment.Key) {
 	case slot.ID >= head.Condemned:
 		k.violated(ruleSlotTrim, "delete of slot %d of chain %s, whose head says condemned %d", slot.ID, slot.Chain, head.Condemned)
 	}
+}
+
+// headWritten checks that a head never moves back. An owner without the catalog relies on that.
+func (k *checker) headWritten(c segment.Chain) {
+	body, _, _ := k.sim.mem.body(segment.HeadKey(c))
+	head, err := segment.DecodeHead(body)
+	if err != nil {
+		return // the write failed; headSays checks the format
+	}
+	if head.Condemned < k.condemned[c] {
+		k.violated(ruleSlotTrim, "the head of chain %s went from condemned %d to %d", c, k.condemned[c], head.Condemned)
+	}
+	k.condemned[c] = head.Condemned
 }
 
 // displaced: an acknowledged row keeps its seq through every restart on its disk: only

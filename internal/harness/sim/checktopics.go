@@ -52,6 +52,9 @@ func (k *checker) produced(b *batch, got receipt) {
 	defer k.sim.applying.Unlock()
 	for i, r := range b.records {
 		r.acked, r.chain, r.term, r.machine, r.life = got.ack, got.log.Chain(), got.log.Term(), got.from.p.machine, got.from.life
+		if got.ack != ackLeader && got.offset >= 0 && b.transaction == nil {
+			k.acknowledgedFromBucket(r)
+		}
 		if r.ackedAt = time.Now(); r.entry != nil && r.entry.cleaned {
 			k.sim.cover.hitLocked(k.sim, "retry of a cleaned batch")
 		}
@@ -124,8 +127,12 @@ func (k *checker) startsAt(part topics.Partition, before topicState, offset int6
 // delivered returns the entry of the record that a consumer at an offset got next, or nil after a finding.
 func (k *checker) delivered(part topics.Partition, at int64, r numbered) *entry {
 	e := k.entryOf(streamOf(part), r)
+	if e == nil {
+		k.reveal(k.model.byPayload[r.payload])
+		e = k.entryOf(streamOf(part), r)
+	}
 	if e == nil || r.offset < at {
-		k.violated(ruleOffset, "a fetch of %q at %d returned %q at %d, which is out of order or was never published or mirrored", streamOf(part), at, short(r.payload), r.offset)
+		k.violated(ruleOffset, "a fetch of %q at %d returned %q at %d, which is out of order or was never published, stored or mirrored", streamOf(part), at, short(r.payload), r.offset)
 		return nil
 	}
 	return e

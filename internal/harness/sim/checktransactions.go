@@ -150,6 +150,8 @@ func (k *checker) committedWith(t *transaction, r *record) {
 	case r.removed || k.excused(exemptDestroyed, r.destroyed) || k.mayRepeat(r) || e != nil && e.wasDead:
 	case e != nil && e.decision != t.decision:
 		k.violated(ruleAtomic, "%s is committed without %q of %q: %v", t.name, short(r.payload), r.stream, e.decision)
+	case k.onlyStored(r) && !k.excused(exemptAwaitsReplay, k.sim.back.behind):
+		k.violated(ruleAtomic, "%s is committed, and only a stored slot has %q of %q", t.name, short(r.payload), r.stream)
 	case !r.inHistory && !k.excused(exemptAwaitsReplay, r.was && k.sim.back.behind):
 		k.violated(ruleAtomic, "%s is committed, and the log lacks %q of %q", t.name, short(r.payload), r.stream)
 	}

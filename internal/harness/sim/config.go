@@ -71,6 +71,9 @@ type Config struct {
 	auto     bool
 	incident incident // nil: none
 	slow     slowness
+	// outageOnly begins the one fault of a run of Outage.
+	outageOnly func(*Sim)
+	embedded   bool // see WithEmbeddedCatalog
 	// brokers: writers serve HTTP to clients and to each other.
 	brokers bool
 	probes  bool // see WithProbes

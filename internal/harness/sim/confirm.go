@@ -24,7 +24,7 @@ const (
 // driver does. It returns what the caller gets. Sim.applying is held.
 func (p *process) confirm(ctx context.Context, v verbs.Verb, outcome error) error {
 	s := p.sim
-	if s.cfg.maintenance.disconnects == 0 || s.cfg.Hooks.UnconfirmedReads || errors.Is(outcome, catalog.ErrUnavailable) {
+	if !s.cfg.maintenance.losesStandby() || s.cfg.Hooks.UnconfirmedReads || errors.Is(outcome, catalog.ErrUnavailable) {
 		return outcome
 	}
 	connected := s.db.standby.Load() == nil

@@ -90,6 +90,7 @@ func Wanted() (out []string) {
 	add("", "erase fine", "erasure by field", "erased row replaced with a gap", "receipt complete", "receipt partial")
 	add("database ", "restart", "promotion", "promotion without unacknowledged commits")
 	add("", readHeldBack, readRepeated)
+	add("", ackedFromBucket, storedCaughtUp, storedTakenOver, storedPromoted, storerYielded, readAwaitedAbsorb, "finite read fine")
 	add("database maintenance with ", string(writersRun), string(oneWriterDies), string(allWritersDie), string(writersStop))
 	add("", "stream forgotten", "forgotten stream used again")
 	add("kept ", "trim-check: clock", "reap-check: clock", "orphan: clock")
@@ -136,6 +137,7 @@ func WantedWithTopics() []string {
 		return !strings.HasPrefix(w, "event ") && !strings.HasPrefix(w, "fault store ") && !strings.HasPrefix(w, "fault catalog ")
 	})
 	return append(slices.Concat(faults, wantedWithImports()),
+		ackedFromBucket, storedCaughtUp, storedTakenOver, storedPromoted,
 		"consumed after a rollback", "consumed after a rebuild", "consumed after a reshard", "consumed after a salvage",
 		"consumed in a recreated topic", "consumed after a stream was forgotten", "consumed from the mirror",
 		"consumed with automatic writers", "consumed with static writers", "rollback replayed", "rebuilt after a rollback", "rebuilt after a drop",

@@ -19,6 +19,7 @@ type database struct {
 	catalog.NoServer
 	timeline atomic.Int64
 	hooks    *Hooks
+	embedded bool
 	// standby is what a disconnected standby has, and nil while it is connected. Until it returns,
 	// commits are visible but not acknowledged.
 	standby atomic.Pointer[memory.Snapshot]
@@ -31,6 +32,9 @@ type database struct {
 }
 
 func (d *database) Server() catalog.Server { return d }
+
+// Separate reports whether the database can fail while the processes continue, as PostgreSQL can.
+func (d *database) Separate() bool { return !d.embedded }
 
 // Timeline returns the system identifier and the timeline. It fails if ctx is bound to an earlier session.
 func (d *database) Timeline(ctx context.Context) (string, error) {
@@ -115,8 +119,14 @@ func (d *database) writerChangedAfterPromotion(chains map[segment.Chain]catalog.
 // onlyUnacknowledgedVanished follows the promotion of a standby that was disconnected.
 func (k *checker) onlyUnacknowledgedVanished() {
 	for _, r := range k.model.records {
+		if r.isSafe() && r.transaction() == nil {
+			k.reveal(r)
+		}
+		if k.onlyStored(r) {
+			k.sim.cover.hitLocked(k.sim, storedPromoted)
+		}
 		if r.isSafe() && !r.inHistory && !r.removed {
-			k.violated("I8", "%q was acknowledged as %s, and the promoted standby lacks it", short(r.payload), r.acked)
+			k.violated("I8", "%q was acknowledged as %s, and neither the promoted standby nor a stored slot has it", short(r.payload), r.acked)
 		}
 	}
 	for _, d := range k.txns.decisions {

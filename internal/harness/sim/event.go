@@ -236,10 +236,6 @@ func (s *Sim) eventTerm() {
 	})
 }
 
-func (s *Sim) eventCatalogAway() {
-	s.cutOffCatalog(s.between(time.Second, s.cfg.Rates.AwayCatalogMax))
-}
-
 // eventDatabaseClock steps by less than the auditors tolerate, or by far more.
 func (s *Sim) eventDatabaseClock() {
 	d := s.between(-s.cfg.ReadGrace/2, s.cfg.ReadGrace/2)

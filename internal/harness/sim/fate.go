@@ -150,6 +150,9 @@ func (s *Sim) away(c *call) bool {
 	if c.p.immune || c.network() {
 		return false
 	}
+	if affected, _ := s.outageOf(c); affected {
+		return true
+	}
 	now := time.Now()
 	return c.store() && now.Before(c.bucket.away) || c.what != "disk sync" && !c.store() && now.Before(s.catalogAway)
 }

@@ -82,7 +82,7 @@ func (p *process) server() (http.Handler, error) {
 }
 
 // runFollower serves a client that takes a few rows, stays away for a while, and comes back
-// with the token of the last.
+// with the token of the last. At times it reads the whole stream first.
 func (p *process) runFollower() {
 	h, err := p.server()
 	if err != nil {
@@ -91,6 +91,9 @@ func (p *process) runFollower() {
 	}
 	f := p.sim.follower(p.name)
 	for p.pause(p.ctx, time.Second+time.Duration(f.rng.Int64N(int64(25*time.Second)))) {
+		if f.rng.IntN(2) == 0 {
+			p.readToEnd(h, f.stream, 20*time.Second)
+		}
 		p.followed(h, f, 1+f.rng.IntN(6), 2*time.Second+time.Duration(f.rng.Int64N(int64(15*time.Second))))
 	}
 }

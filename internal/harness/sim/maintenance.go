@@ -14,11 +14,17 @@ type maintenanceLoad struct {
 	restarts, promotions int
 	// disconnects are outages of the standby. Most end with its promotion.
 	disconnects int
+	// confirms means that the standby disconnects although disconnects is 0.
+	confirms bool
+	// cutOffs are outages without a restart; see eventCatalogAway.
+	cutOffs int
 	// outage is the longest time for which a restart or promotion makes the catalog unreachable.
 	outage time.Duration
 	// writers are the choices for what happens to the writers at the same time.
 	writers []writerFate
 }
+
+func (l *maintenanceLoad) losesStandby() bool { return l.disconnects > 0 || l.confirms }
 
 type writerFate string
 
@@ -32,7 +38,7 @@ const (
 // WithRestarts returns the run with restarts of the database.
 func (c Config) WithRestarts() Config {
 	c.maintenance = maintenanceLoad{
-		restarts: 1, outage: 30 * time.Second, // longer than half of the transaction timeouts
+		restarts: 1, cutOffs: 1, outage: 30 * time.Second, // longer than half of the transaction timeouts
 		writers: []writerFate{writersRun, writersRun, oneWriterDies, oneWriterDies, allWritersDie, writersStop},
 	}
 	return c
@@ -62,6 +68,9 @@ func (c Config) Recommended() Config {
 	c.load.dropsLast, c.clean.dropAfter, c.clean.slowUploads = false, 0, 0
 	c = c.WithRestarts()
 	c.maintenance.restarts, c.maintenance.promotions = rng.IntN(2), 1+rng.IntN(3)/2
+	if rng.IntN(4) == 0 { // so that owners outlast an outage of a minute
+		c.Lease, c.Rates.AwayCatalogMax = 90*time.Second, 70*time.Second
+	}
 	return c
 }
 
@@ -103,26 +112,27 @@ func (s *Sim) drawMaintenance() {
 	draw(load.restarts, func() { s.maintain(s.restartDatabase) })
 	draw(load.promotions, func() { s.maintain(s.promoteStandby) })
 	draw(load.disconnects, s.disconnectStandby)
+	draw(load.cutOffs, s.eventCatalogAway)
 }
 
 // maintain restarts or replaces the database's server. Writers may die shortly before or after that.
 func (s *Sim) maintain(change func()) {
 	load := &s.cfg.maintenance
-	outage := s.between(0, []time.Duration{time.Second, load.outage}[s.rng.IntN(2)])
+	length := s.between(0, []time.Duration{time.Second, load.outage}[s.rng.IntN(2)])
 	delay, writers := time.Second, load.writers[s.rng.IntN(len(load.writers))]
 	switch writers {
 	case oneWriterDies:
-		s.in(s.between(0, 3*delay+outage), s.killLeader)
+		s.in(s.between(0, 3*delay+length), s.killLeader)
 	case allWritersDie:
 		s.in(delay, s.killWriters)
 	case writersStop:
 		delay = 6 * time.Second // enough for most shutdowns
-		s.stopWriters(delay + outage)
+		s.stopWriters(delay + length)
 	}
 	s.in(delay, func() {
 		s.cover.hitLocked(s, "database maintenance with "+string(writers))
 		change()
-		s.cutOffCatalog(outage)
+		s.cutOff(outage{length: length, hangs: s.rng.IntN(2) == 0})
 	})
 }
 
@@ -156,7 +166,7 @@ func (s *Sim) disconnectStandby() {
 		return
 	}
 	s.note("", "standby disconnects", "")
-	d := s.between(time.Second, 8*time.Second)
+	d := s.between(time.Second, []time.Duration{8 * time.Second, 30 * time.Second}[s.rng.IntN(5)/4])
 	if s.rng.IntN(3) == 0 {
 		s.in(s.between(0, d), s.restartDatabase)
 	}
@@ -173,14 +183,6 @@ func (s *Sim) disconnectStandby() {
 
 // interval is an outage of the catalog.
 type interval struct{ from, to time.Time }
-
-// cutOffCatalog makes the catalog unreachable for at least d.
-func (s *Sim) cutOffCatalog(d time.Duration) {
-	s.note("", "catalog away", d.String())
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.extendOutage(d)
-}
 
 // extendOutage requires s.mu.
 func (s *Sim) extendOutage(d time.Duration) {

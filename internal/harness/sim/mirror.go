@@ -53,7 +53,8 @@ type mirrorModel struct {
 	classes objstore.Classes // without steps or faults
 	keys    *mirror.Keyring
 	rows    map[pieceID][]slotRow
-	dropped []droppedRow // were only in the mirror when the catalog lost commits
+	next    map[segment.Chain]segment.Seq // after each chain's absorbed and mirrored rows
+	dropped []droppedRow                  // were only in the mirror when the catalog lost commits
 
 	deletedKeys []string          // key objects that were deleted before a restore brought their pieces back
 	unpublished []rebuild.Missing // mirrored rows that a rebuild could not publish
@@ -102,7 +103,7 @@ func (s *Sim) watchMirror() error {
 	m := &s.check.mirror
 	m.classes = objstore.Classes{string(segment.ClassStandard): {store}}
 	m.keys, m.rows = mirror.NewKeyring(m.classes), map[pieceID][]slotRow{}
-	m.table = s.cat.Mirror()
+	m.table, m.next = s.cat.Mirror(), map[segment.Chain]segment.Seq{}
 	status, err := m.table.Status(context.Background())
 	if err != nil {
 		return err
@@ -139,7 +140,8 @@ func (k *checker) mirrored() {
 		}
 	}
 	for c, end := range ends {
-		if have := k.model.chain(c).last(); end.next <= have {
+		k.mirror.next[c] = end.next
+		if have := k.model.chain(c).last(); max(end.next, k.storedNext[c]) <= have {
 			k.violated(ruleMirror, "chain %s has %d rows, but a new owner could continue only at seq %d", c, have, end.next)
 		}
 	}
@@ -203,13 +205,13 @@ func (k *checker) failedAtRestoredPiece(message string) bool {
 	return namesKey && k.excusedAsStale()
 }
 
-// extendHistory adds the next row of a chain, or checks one that the mirror has already added.
+// extendHistory adds the next row of a chain, or checks one that the mirror or a stored slot has already added.
 func (k *checker) extendHistory(c segment.Chain, r slotRow) {
 	switch h := k.model.chain(c); {
 	case r.first > h.last():
 		k.happened(c, r)
 	case *h.at(r.first) != r.pastRow:
-		k.violated("I8", "chain %s seq %d was mirrored, and now holds another row, %q", c, r.seq, short(r.payload))
+		k.violated("I8", "chain %s seq %d was mirrored or stored, and now holds another row, %q", c, r.seq, short(r.payload))
 	}
 }
 
@@ -217,7 +219,7 @@ func (k *checker) extendHistory(c segment.Chain, r slotRow) {
 // replaced. If its commits were lost, those rows are from then on only as safe as local ones.
 func (k *checker) dropMirrored(commitsLost bool) {
 	for c, h := range k.model.chains {
-		for next := max(1, k.rows[c].NextSeq); h.last() >= next; {
+		for next := max(1, k.rows[c].NextSeq, k.storedNext[c]); h.last() >= next; {
 			last := h.pop()
 			at := segment.Pos{Epoch: c.Epoch, Seq: last.seq}
 			k.mirror.dropped = append(k.mirror.dropped, droppedRow{last.past, at})
@@ -225,7 +227,7 @@ func (k *checker) dropMirrored(commitsLost bool) {
 		}
 	}
 	for _, r := range k.model.records {
-		if r.inHistory && r.at >= k.rows[r.in].NextSeq {
+		if r.inHistory && r.at >= max(k.rows[r.in].NextSeq, k.storedNext[r.in]) {
 			r.inHistory = false
 		}
 		lost := commitsLost && r.mirrored && !r.inHistory && !r.was

@@ -84,10 +84,10 @@ func (k *checker) readFrom(stream string, rng *rand.Rand) (from segment.Pos, tip
 	k.sim.applying.Lock()
 	defer k.sim.applying.Unlock()
 	t := k.model.stream(stream)
-	if n := len(t.at); n > 0 && rng.IntN(3) == 0 {
-		from = t.at[rng.IntN(n)]
+	if tip = k.rowsInCatalog(t); tip > 0 && rng.IntN(3) == 0 {
+		from = t.at[rng.IntN(tip)]
 	}
-	return from, len(t.at)
+	return from, tip
 }
 
 // read is I7: every read is complete, or a typed error; and its rows are the history's.
@@ -195,7 +195,7 @@ func (k *checker) scanOf(rng *rand.Rand) (segment.Chain, int, bool) {
 		return segment.Chain{}, 0, false
 	}
 	c := chains[rng.IntN(len(chains))]
-	return c, int(k.model.chain(c).last()), true
+	return c, int(min(k.model.chain(c).last(), k.catalogNext(c)-1)), true
 }
 
 // scanned is I7 for a shard scan.

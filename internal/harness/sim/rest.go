@@ -7,13 +7,16 @@ import (
 	"time"
 )
 
-// ready are the parked calls of processes that are not stalled, in their order.
+// ready are the parked calls of processes that are not stalled, in their order. It omits those that hang in an outage.
 func (s *Sim) ready() []*call {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
 	var out []*call
 	for _, c := range s.parked {
+		if _, hangs := s.outageOf(c); hangs && !c.expired {
+			continue
+		}
 		if !now.Before(c.p.stalledUntil) {
 			out = append(out, c)
 		}

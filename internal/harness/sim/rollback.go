@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -113,7 +114,7 @@ func (s *Sim) rollBack() {
 	s.applying.Unlock()
 	s.diagnose()
 	if s.check.excused(exemptFailoverPause, s.cfg.topics) {
-		s.cutOffCatalog(failoverPause)
+		s.cutOff(outage{length: failoverPause})
 	}
 	if s.cfg.load.diesWithCatalog {
 		s.killLeader()
@@ -134,6 +135,7 @@ func (s *Sim) replaceCatalog(with *memory.Snapshot, missing []rebuild.Missing) {
 func (s *Sim) switchCatalog(with *memory.Snapshot, missing []rebuild.Missing) {
 	s.cat.View(s.check.noteDead)
 	s.check.dropMirrored(s.back.commitsLost)
+	clear(s.check.storedNext) // rebase treats those slots like the ones whose registration is lost
 	claimed := s.check.localClaims()
 	s.newSession(with)
 	s.check.noteLostClaims(claimed)
@@ -174,7 +176,7 @@ func (s *Sim) compareMarks() {
 }
 
 // diagnose runs the check of a reader that starts right after the rollback. It may pass only
-// if each chain lacks at most its last slot.
+// if each chain lacks at most its last slot. Lost slots look like stored ones, so they need not prove a rollback.
 func (s *Sim) diagnose() {
 	p, err := s.endProcess(nil)
 	if err != nil {
@@ -185,8 +187,9 @@ func (s *Sim) diagnose() {
 	s.setDirect(true)
 	err = witness.Verify(p.ctx, p.catalog, p.classes)
 	s.setDirect(false)
+	_, lacksSlots := errors.AsType[*witness.UnregisteredError](err)
 	switch {
-	case witness.IsStale(err):
+	case witness.IsStale(err) || lacksSlots && !s.back.stale:
 		s.applying.Lock()
 		s.back.refused = true
 		s.applying.Unlock()

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -30,6 +31,8 @@ type Sim struct {
 	end     time.Time
 	wake    chan struct{} // a call parked; capacity 1
 
+	hasStored atomic.Bool // a stored slot has joined the history
+
 	applying sync.Mutex // model, checker: one step at a time
 	delayed  bool       // that step is a call which its caller has given up
 
@@ -47,7 +50,8 @@ type Sim struct {
 	cover        Coverage
 	terms        map[string]bool // roles that are asked to end in order
 	catalogAway  time.Time
-	outages      []interval
+	outages      []interval // of all processes
+	cutOffs      []outage
 	stoppedUntil time.Time               // of all writers
 	localFrom    time.Time               // when an incident switches clients to local acknowledgements
 	stepped      time.Duration           // what the database's clock is ahead
@@ -164,7 +168,7 @@ func (s *Sim) build() {
 	}
 	s.mem, s.vault = s.buckets[0], s.newVault()
 	s.cat = memory.New(memory.Options{Clock: s.databaseNow, Skip: s.cfg.Hooks.Skip})
-	s.db = &database{Catalog: s.cat, hooks: &s.cfg.Hooks}
+	s.db = &database{Catalog: s.cat, hooks: &s.cfg.Hooks, embedded: s.cfg.embedded}
 	for i := range s.cfg.Writers {
 		name := fmt.Sprintf("w%d", i+1)
 		disk := powercut.New()
@@ -276,6 +280,9 @@ func (s *Sim) start() {
 	s.drawMaintenance()
 	s.drawIncident()
 	s.scheduleSlowChecks()
+	if begin := s.cfg.outageOnly; begin != nil {
+		s.in(outageFrom, func() { begin(s) })
+	}
 	s.startCallers()
 	if s.cfg.topics {
 		s.startTopics()

@@ -185,6 +185,8 @@ func ordinary(n uint64) sim.Config {
 		return recommended(cfg)
 	case n%19 < 4:
 		return cfg.WithRestarts()
+	case n%19 < 7:
+		return cfg.WithEmbeddedCatalog()
 	}
 	return cfg
 }

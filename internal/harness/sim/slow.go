@@ -39,12 +39,8 @@ func Slow(seed uint64) Config {
 	if seed/4%3 == 2 {
 		c = Default(seed).WithProbes()
 	}
-	c = c.Recommended()
-	c.Writers, c.Shards, c.Buckets, c.Lease, c.Span, c.Steps = 3, 3, 1, 5*time.Minute, slowSpan, 200_000
-	c.Events, c.Trims, c.Reshards, c.Rates, c.maintenance = 0, 0, 0, Rates{}, maintenanceLoad{}
-	c.load = topicLoad{members: c.load.members, newProtocol: c.load.newProtocol, minAck: c.load.minAck}
-	c.txns = transactionLoad{producers: c.txns.producers, readers: c.txns.readers, pace: c.txns.pace, think: c.txns.think}
-
+	c = c.withoutFaults()
+	c.Span = slowSpan
 	c.slow = slowness{oneWriter: seed%2 == 1, patience: 26 * time.Second}
 	percent := []time.Duration{30, 60, 100, 100}[rand.New(rand.NewPCG(seed, 64)).IntN(4)]
 	if seed/2%2 == 0 {
@@ -53,6 +49,16 @@ func Slow(seed uint64) Config {
 		c.slow.request = 5 * time.Second * percent / 100
 		c.slow.onlyUploads = seed/4%4 == 1
 	}
+	return c
+}
+
+// withoutFaults returns the recommended configuration with three writers, a real lease, and nothing going wrong.
+func (c Config) withoutFaults() Config {
+	c = c.Recommended()
+	c.Writers, c.Shards, c.Buckets, c.Lease, c.Steps = 3, 3, 1, 5*time.Minute, 200_000
+	c.Events, c.Trims, c.Reshards, c.Rates, c.maintenance = 0, 0, 0, Rates{}, maintenanceLoad{}
+	c.load = topicLoad{members: c.load.members, newProtocol: c.load.newProtocol, minAck: c.load.minAck}
+	c.txns = transactionLoad{producers: c.txns.producers, readers: c.txns.readers, pace: c.txns.pace, think: c.txns.think}
 	return c
 }
 

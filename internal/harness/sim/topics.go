@@ -99,7 +99,7 @@ func (p *process) foundTopics() error {
 // for each read, so only runs that can need it get it.
 func (p *process) guarded(c catalog.Catalog) catalog.Catalog {
 	cfg := &p.sim.cfg
-	goesBack := cfg.Rollback || cfg.maintenance.disconnects > 0
+	goesBack := cfg.Rollback || cfg.maintenance.losesStandby()
 	if !cfg.topics || !goesBack || !strings.Contains("wor", p.name[:1]) {
 		return c
 	}
