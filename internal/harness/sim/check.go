@@ -182,7 +182,7 @@ func (k *checker) written(p *process, key string) {
 		}
 	case segment.KeyStream, segment.KeyPack:
 	case segment.KeyHead:
-		k.headWritten(parsed.Chain)
+		k.headWritten(p, parsed.Chain)
 		return
 	case segment.KeyJournal:
 		k.journaled(key)

@@ -84,14 +84,15 @@ func (k *checker) headSays(slot segment.Key) {
 	}
 }
 
-// headWritten checks that a head never moves back. An owner without the catalog relies on that.
-func (k *checker) headWritten(c segment.Chain) {
+// headWritten checks that a head moves back only in a rebuild that the witness already shows. An owner without
+// the catalog relies on that.
+func (k *checker) headWritten(p *process, c segment.Chain) {
 	body, _, _ := k.sim.mem.body(segment.HeadKey(c))
 	head, err := segment.DecodeHead(body)
 	if err != nil {
 		return // the write failed; headSays checks the format
 	}
-	if head.Condemned < k.condemned[c] {
+	if witnessed := p.rebuilds && k.sim.back.stale; head.Condemned < k.condemned[c] && !witnessed {
 		k.violated(ruleSlotTrim, "the head of chain %s went from condemned %d to %d", c, k.condemned[c], head.Condemned)
 	}
 	k.condemned[c] = head.Condemned

@@ -69,6 +69,8 @@
 //	                 rebuild.go the real rebuild; promises.go what must survive both
 //	database.go      restarts and promotions that keep what was acknowledged; maintenance.go when they
 //	                 happen, and Recommended; checkrecommended.go the promises of that configuration
+//	outage.go        outages of the database, and the progress that appends must make; stored.go slots that are
+//	                 acknowledged meanwhile; finiteread.go reads that must have them; scriptoutage.go scenarios
 //	confirm.go       reads of commits that the standby lacks
 //	exemptions.go    the cases in which a rule is relaxed; checkcuts.go commits that no loss may undo
 //	script.go        fixed sequences of actions: scriptfaults.go, scriptrecovery.go
