@@ -2,9 +2,7 @@ package localtier
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/strandline/strandline/internal/base/latency"
@@ -23,16 +21,15 @@ const (
 
 // checkPosition fails unless a slot that was just created is the first ever at its position. It also reads the witness.
 func checkPosition(ctx context.Context, env *shardenv.Env, at segment.ID, successor *successorWatch) error {
-	var reading sync.WaitGroup
-	var witnessErr error
-	reading.Go(func() { witnessErr = successor.observe(ctx) })
-	err := checkNotCondemned(ctx, env, at)
-	reading.Wait()
-	return errors.Join(err, witnessErr)
+	if err := checkNotCondemned(ctx, env, at); err != nil {
+		return err
+	}
+	// This comes second, because a rebuild can move the head back. The witness shows that rebuild first.
+	return successor.observe(ctx)
 }
 
-// checkNotCondemned must follow the upload. A head is written before any slot that it covers is deleted, never moves
-// back, and is never deleted. So if the upload has recreated a deleted key, the head now covers that position.
+// checkNotCondemned must follow the upload. A head is written before any slot that it covers is deleted, moves back
+// only in a rebuild, and is never deleted. So if the upload has recreated a deleted key, the head now covers that position.
 func checkNotCondemned(ctx context.Context, env *shardenv.Env, at segment.ID) error {
 	head, err := witness.ReadHead(ctx, env.Bucket.Set.First(), env.Chain)
 	if err != nil {
