@@ -79,6 +79,12 @@ func (p Plant) in(tune func(*Config)) Plant {
 	return p
 }
 
+// embedded is for a bug that a separate catalog makes harmless. Its owners may acknowledge a slot and upload
+// the next before the absorb, and each resumed term begins with a slot.
+func (p Plant) embedded() Plant {
+	return p.in(func(cfg *Config) { *cfg = p.Tuned(*cfg).WithEmbeddedCatalog() })
+}
+
 // skip has the catalog not ask guards.
 func (cfg *Config) skip(guards ...memory.Guard) {
 	cfg.Hooks.Skip = map[memory.Guard]bool{}

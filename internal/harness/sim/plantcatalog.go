@@ -20,15 +20,10 @@ func catalogPlants() []Plant {
 			cfg.Hooks.Above = func(name string, c catalog.Catalog) catalog.Catalog { return memory.Unbatched(wrap(name, c)) }
 		}}
 	}
-	// With a separate catalog, an owner may acknowledge a slot and upload the next before the absorb.
-	embedded := func(cfg *Config) { *cfg = cfg.WithEmbeddedCatalog() }
 	return []Plant{
-		above("acknowledge shared before the absorb", []Rule{"I8"}, func(_ string, c catalog.Catalog) catalog.Catalog { return &absorbsLater{Catalog: c} }).in(embedded),
-		above("publish n+1 before n is absorbed", []Rule{rulePublish}, func(_ string, c catalog.Catalog) catalog.Catalog { return &absorbsLater{Catalog: c} }).in(func(cfg *Config) {
-			scripted(localRowsOnly)(cfg)
-			embedded(cfg)
-		}),
-		above("an unknown outcome of an absorb taken for success", []Rule{"I8", rulePublish}, func(_ string, c catalog.Catalog) catalog.Catalog { return absorbsBlindly{c} }).in(embedded),
+		above("acknowledge shared before the absorb", []Rule{"I8"}, func(_ string, c catalog.Catalog) catalog.Catalog { return &absorbsLater{Catalog: c} }).embedded(),
+		above("publish n+1 before n is absorbed", []Rule{rulePublish}, func(_ string, c catalog.Catalog) catalog.Catalog { return &absorbsLater{Catalog: c} }).in(scripted(localRowsOnly)).embedded(),
+		above("an unknown outcome of an absorb taken for success", []Rule{"I8", rulePublish}, func(_ string, c catalog.Catalog) catalog.Catalog { return absorbsBlindly{c} }).embedded(),
 		above("absorb brings dead refs back", []Rule{"I1", "I2"}, func(_ string, c catalog.Catalog) catalog.Catalog { return &absorbsAgain{Catalog: c} }, memory.DeadRefs).in(scripted(appendAfterCompaction)),
 		above("commit without its intent", []Rule{"I3"}, func(_ string, c catalog.Catalog) catalog.Catalog { return announcesNothing{c} }, memory.CommitIntent).in(scripted(orphanDeleted)),
 		above("trim-check without condemned_at", []Rule{"I4"}, func(_ string, c catalog.Catalog) catalog.Catalog { return looksEarly{c} }, memory.CondemnedAt).in(scripted(trimInsidePack)),

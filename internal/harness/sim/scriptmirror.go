@@ -243,6 +243,7 @@ func commitAfterAbsorb(s *script) {
 	owner := s.mirroringOwner()
 	late := s.loseResponse(owner, false)
 	s.must(s.append(owner, localtier.AckShared))
+	s.must(owner.writer.Load().Flush(owner.ctx)) // the append may have needed only a stored slot
 	if !s.check.broken() {
 		s.perform(late, fate{})
 	}
