@@ -51,7 +51,7 @@ func (p Plant) Caught(r *Result) (finding string, ok bool) {
 // Plants are all of them: bugs of the catalog's guards, of processes that misread the
 // catalog, of processes that misread the bucket or a set of two, of auditors under a catalog that was rolled back, and of writers and their disks.
 func Plants() []Plant {
-	return slices.Concat(guardPlants(), catalogPlants(), storePlants(), lossPlants(), rollbackPlants(), recoveryPlants(), journalPlants(), diskPlants(), autoPlants(), reshardPlants(), continuityPlants(), strandedPlants(), brokerPlants(), prefixPlants(), deletePlants(), idlePlants(), erasurePlants(), forgetPlants(), mirrorPlants(), topicPlants(), cleaningPlants(), transactionPlants(), maintenancePlants(), importPlants(), relayPlants(), backupPlants(), bucketReadPlants())
+	return slices.Concat(guardPlants(), catalogPlants(), storePlants(), lossPlants(), rollbackPlants(), recoveryPlants(), journalPlants(), diskPlants(), autoPlants(), reshardPlants(), continuityPlants(), strandedPlants(), brokerPlants(), prefixPlants(), deletePlants(), idlePlants(), erasurePlants(), forgetPlants(), mirrorPlants(), outagePlants(), topicPlants(), cleaningPlants(), transactionPlants(), maintenancePlants(), importPlants(), relayPlants(), backupPlants(), bucketReadPlants())
 }
 
 // guardPlants are guards that the catalog does not ask; memory.Guard says what goes wrong.
@@ -77,6 +77,12 @@ func guardPlants() []Plant {
 func (p Plant) in(tune func(*Config)) Plant {
 	p.tune = tune
 	return p
+}
+
+// embedded is for a bug that a separate catalog makes harmless. Its owners may acknowledge a slot and upload
+// the next before the absorb, and each resumed term begins with a slot.
+func (p Plant) embedded() Plant {
+	return p.in(func(cfg *Config) { *cfg = p.Tuned(*cfg).WithEmbeddedCatalog() })
 }
 
 // skip has the catalog not ask guards.
