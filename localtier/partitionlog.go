@@ -35,6 +35,7 @@ type partitionShard interface {
 	PinAbsorbed(ctx context.Context) (context.Context, error)
 	ReadRows(ctx context.Context, stream string, from, to segment.Seq, visit func(segment.Row)) (local bool, _ error)
 	confirmOwner(ctx context.Context, stream string) error
+	inOutage() bool
 	streamEnds(ctx context.Context, from segment.Seq) (map[string]segment.Seq, error)
 	condemnedEnd(ctx context.Context, row *catalog.ChainRow) (segment.Seq, error)
 	publishPaused(ctx context.Context, p *streamPause) error
@@ -45,7 +46,7 @@ func (l *partitionLog) Frontier() (unabsorbed segment.Pos, unseen segment.Seq) {
 	p := l.progress
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return segment.Pos{Epoch: l.Chain.Epoch, Seq: p.row.NextSeq}, max(p.row.NextSeq, l.mirror.NextLocked())
+	return segment.Pos{Epoch: l.Chain.Epoch, Seq: p.row.NextSeq}, max(p.row.NextSeq, p.storedNext, l.mirror.NextLocked())
 }
 
 func (l *partitionLog) AwaitQueued(ctx context.Context, match func(stream string) bool) error {
@@ -155,6 +156,8 @@ func (l *partitionLog) FollowsSalvaged(producer string, sequence uint64) bool {
 func (l *partitionLog) Term() (_ segment.Term, stopped bool) {
 	return l.Env.Term(), l.shard.StoppedBy() != nil
 }
+
+func (l *partitionLog) InOutage() bool { return l.shard.inOutage() }
 
 func (l *partitionLog) ConfirmOwner(ctx context.Context, stream string) error {
 	return l.shard.confirmOwner(ctx, stream)

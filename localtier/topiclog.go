@@ -81,6 +81,18 @@ func (l topicLog) Loaded(stream string) bool {
 	return slices.ContainsFunc(l.w.held(), func(s *shardLog) bool { return s.partitions.Loaded(stream) })
 }
 
+func (l topicLog) InOutage() bool { return slices.ContainsFunc(l.w.held(), (*shardLog).inOutage) }
+
+// inOutage reports whether the shard appends without the catalog. An automatic writer that has lost it also
+// misses its heartbeats, so one slow absorb does not count.
+func (s *shardLog) inOutage() bool {
+	if s.auto == nil {
+		return s.storer.stuck()
+	}
+	trust := s.auto.trust
+	return trust.outage.Load() || !trust.good() && s.storer.stuck()
+}
+
 func (l topicLog) Reload(stream string) {
 	for _, s := range l.w.held() {
 		s.partitions.Unload(stream)

@@ -52,6 +52,7 @@ type conn struct {
 
 	tail        chan step       // takes the next step; only the reader uses it
 	lastProduce int             // the size of that request; likewise
+	produces    bool            // it has sent batches outside a transaction; likewise
 	account     *access.Account // of the request that is being read; likewise
 	pausedUntil time.Time       // the end of the pause that the client is told to make; likewise
 	backlog     backlog

@@ -166,6 +166,7 @@ func (c *conn) enqueueProduce(body []byte, held reservation) error {
 	if !c.drain.admitProduce(req.acks) {
 		return nil
 	}
+	c.produces = c.produces || req.transactionalID == ""
 	now := time.Now()
 	req.arrived, req.account = now, c.account
 	deadline := now.Add(req.timeout)

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/strandline/strandline/internal/kafka/relay"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 )
 
 const (
@@ -228,17 +229,31 @@ func (c *conn) dispatch(body []byte, held reservation) (done <-chan struct{}, er
 		return nil, h.malformed(err)
 	}
 	held.shrink(decodedBytes(len(body), elements))
-	account := c.account
+	account, produces := c.account, c.produces
 	return c.queue(func() {
 		defer held.release()
 		call := &call{session: c.session(), clientID: h.clientID, conn: c, account: account, held: reservation{by: account}}
 		defer call.release()
 		ctx, cancel := c.contextOf(req)
 		defer cancel()
+		if produces {
+			var stop context.CancelFunc
+			ctx, stop = c.server.yieldToBatches(ctx)
+			defer stop()
+		}
 		resp := c.server.apis[h.key].handle(call, ctx, req)
 		resp.SetVersion(h.version)
 		c.respond(h, resp, call)
 	}), nil
+}
+
+// outageGrace is how long another request may hold up a producer's batches during a catalog outage.
+const outageGrace = 500 * time.Millisecond
+
+// yieldToBatches applies that limit. Some clients, such as Sarama, fetch and commit on their producer's connection.
+func (s *Server) yieldToBatches(ctx context.Context) (context.Context, context.CancelFunc) {
+	began := time.Now()
+	return topic.UntilOutage(ctx, func() bool { return time.Since(began) >= outageGrace && s.stack.Topics.InOutage() })
 }
 
 // contextOf ends a request that only waits as soon as the client disconnects or shutdown begins.

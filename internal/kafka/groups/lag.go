@@ -88,7 +88,22 @@ func (s *Session) GroupLags(ctx context.Context, q LagQuery) (out []Lag, next st
 	if err != nil {
 		return nil, "", err
 	}
-	return out, next, s.measureGroups(ctx, x, out)
+	var unconfirmed map[string]error
+	if !q.Estimate {
+		if unconfirmed, err = s.broker.UnconfirmedEnds(ctx, streamsOf(out)); err != nil {
+			return nil, "", err
+		}
+	}
+	return out, next, s.measureGroups(ctx, x, out, unconfirmed)
+}
+
+func streamsOf(lags []Lag) (streams []string) {
+	for i := range lags {
+		for _, p := range lags[i].Partitions {
+			streams = append(streams, p.Stream)
+		}
+	}
+	return streams
 }
 
 // EachLag visits all pages of GroupLags, within the limits of r.
@@ -96,7 +111,7 @@ func (c *Coordinator) EachLag(ctx context.Context, x *streamops.Measurement, r a
 	var batch []Lag
 	size := 0
 	flush := func() error {
-		err := c.measureGroups(ctx, x, batch)
+		err := c.measureGroups(ctx, x, batch, nil)
 		for i := 0; err == nil && i < len(batch); i++ {
 			visit(&batch[i])
 		}
@@ -115,8 +130,8 @@ func (c *Coordinator) EachLag(ctx context.Context, x *streamops.Measurement, r a
 	return flush()
 }
 
-// measureGroups reads each partition once for all of its groups.
-func (c *Coordinator) measureGroups(ctx context.Context, x *streamops.Measurement, lags []Lag) error {
+// measureGroups reads each partition once for all of its groups. The lag of an unconfirmed stream is an estimate.
+func (c *Coordinator) measureGroups(ctx context.Context, x *streamops.Measurement, lags []Lag, unconfirmed map[string]error) error {
 	var all streamops.Backlogs
 	for i := range lags {
 		for _, p := range lags[i].Partitions {
@@ -131,6 +146,7 @@ func (c *Coordinator) measureGroups(ctx context.Context, x *streamops.Measuremen
 			p, lag := &lags[i].Partitions[j], streamops.Lag{}
 			if b := all.ByStream[p.Stream]; b.End != nil && !lags[i].unreadable {
 				lag = b.Lags[p.place()]
+				lag.Estimated = lag.Estimated || unconfirmed[p.Stream] != nil
 				p.Lag, p.LagSeconds, p.End, p.Estimated = new(lag.Records), lag.Seconds, new(b.End.Next), lag.Estimated
 			}
 			lags[i].Total.Add(lag.Total())

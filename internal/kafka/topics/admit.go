@@ -33,7 +33,9 @@ func (s *Session) openAdmitted(ctx context.Context, p *Produce, admit admission)
 	if err != nil || admit(*open.record.Load(), open.topic) == nil {
 		return open, err
 	}
-	d, err := s.directoryAfter(ctx, cmp.Or(p.Arrived, time.Now()))
+	d, err := withoutWaiting(ctx, s.Service, func(ctx context.Context) (*Directory, error) {
+		return s.directoryAfter(ctx, cmp.Or(p.Arrived, time.Now()))
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -95,6 +97,6 @@ func (s *Service) directoryAfter(ctx context.Context, arrived time.Time) (*Direc
 	shared, cancel := context.WithTimeout(dbsession.Detach(ctx), s.broker.Delays().ForCatalog(catalogPatience))
 	defer cancel()
 	r.began = time.Now()
-	r.directory, r.err = s.Directory(shared)
+	r.directory, r.err = withoutWaiting(shared, s, s.Directory)
 	return r.directory, r.err
 }

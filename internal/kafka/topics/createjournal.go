@@ -26,6 +26,8 @@ func (s *Service) journalTopics(ctx context.Context, needed *partition) error {
 		}
 	}
 	s.mu.Unlock()
+	ctx, cancel := s.unlessOutage(ctx)
+	defer cancel()
 	if err := journal.Resume(ctx, s.broker.State(), func(key string) bool { return keys[key] }); err != nil {
 		return err
 	}

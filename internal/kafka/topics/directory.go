@@ -7,11 +7,14 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"maps"
 	"sync/atomic"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/catalog/statetable"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 )
 
 // catalogPatience limits how long a request waits to learn about its topics.
@@ -73,9 +76,21 @@ func (s *Service) Directory(ctx context.Context) (*Directory, error) {
 
 // poll is Directory, and also serves OnPoll.
 func (s *Service) poll(ctx context.Context) (*Directory, error) {
-	found, err := statetable.GetStates(ctx, s.broker.State(), append([]string{topicsChangedKey}, s.polledKeys...))
+	keys := append([]string{topicsChangedKey}, s.polledKeys...)
+	withLeaders := s.hasOutages() && s.Enabled()
+	if withLeaders {
+		keys = append(keys, topic.AnnouncementKeys(s.broker.As(broker.Caller{}).Shards())...)
+	}
+	var found map[string]catalog.StateRecord
+	err := s.watchPoll(ctx, func(ctx context.Context) (err error) {
+		found, err = statetable.GetStates(ctx, s.broker.State(), keys)
+		return err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("list topics: %w", err)
+	}
+	if withLeaders {
+		s.announced.Store(new(topic.AnnouncementsIn(maps.Values(found))))
 	}
 	if s.onPoll != nil {
 		s.onPoll(found)
@@ -119,7 +134,7 @@ func (s *Session) directoryOnce(ctx context.Context) (*Directory, error) {
 	if s.directory == nil && s.directoryErr == nil {
 		ctx, cancel := context.WithTimeout(ctx, s.broker.Delays().ForCatalog(catalogPatience))
 		defer cancel()
-		s.directory, s.directoryErr = s.Directory(ctx)
+		s.directory, s.directoryErr = withoutWaiting(ctx, s.Service, s.Directory)
 	}
 	return s.directory, s.directoryErr
 }

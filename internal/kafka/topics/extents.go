@@ -1,6 +1,7 @@
 package topics
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,8 @@ type extent struct {
 	partitionView
 	start int64 // -1 if it is unknown
 	lost  error // why the first row cannot be read
+	// unconfirmed is why acknowledged records may follow the end; see broker.Broker.UnconfirmedEnds.
+	unconfirmed error
 }
 
 func eachExtent(all []extent, f func(i int, e *extent) error) error {
@@ -36,6 +39,10 @@ func eachExtent(all []extent, f func(i int, e *extent) error) error {
 
 // findEnds shares its requests between the partitions, except those that may end in the mirror.
 func (s *Session) findEnds(ctx context.Context, prefix topic.Prefix, streams []string) ([]extent, error) {
+	unconfirmed, err := s.broker.UnconfirmedEnds(ctx, streams)
+	if err != nil {
+		return nil, err
+	}
 	var mu sync.Mutex
 	ends := map[string]topic.End{}
 	var mirrored map[string]segment.Pos
@@ -61,8 +68,9 @@ func (s *Session) findEnds(ctx context.Context, prefix topic.Prefix, streams []s
 	return all, eachExtent(all, func(i int, e *extent) (err error) {
 		end, found := ends[streams[i]]
 		if !found {
-			end, err = s.PartitionEnd(ctx, prefix, streams[i])
+			end, err = s.recordedEnd(ctx, prefix, streams[i])
 		}
+		e.unconfirmed = unconfirmed[streams[i]]
 		e.stream, e.start, e.end, e.StreamView = streams[i], -1, end, s.caller.View(streams[i], end.Last)
 		return err
 	})
@@ -139,7 +147,7 @@ func (s *Session) SeekOffsets(ctx context.Context, partitions []Partition, to Se
 			return fmt.Errorf("search stream %q: %w", e.stream, err)
 		}
 		if offsets[i] < 0 || offsets[i] > e.end.Next {
-			offsets[i], err = e.end.Next, unpublished
+			offsets[i], err = e.end.Next, cmp.Or(unpublished, e.unconfirmed)
 		}
 		return err
 	})

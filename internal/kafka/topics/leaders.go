@@ -8,6 +8,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/chainread"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/segment"
 )
@@ -47,6 +48,9 @@ func (s *Service) readLeaders(ctx context.Context) (map[segment.Chain]topic.Endp
 	if err != nil {
 		return nil, err
 	}
+	if s.hasOutages() {
+		s.announced.Store(&announced)
+	}
 	byChain := map[segment.Chain]topic.Endpoint{}
 	for i := range rows {
 		row := &rows[i]
@@ -67,9 +71,9 @@ func (s *Service) otherLeaders(ctx context.Context) map[segment.Chain]topic.Endp
 	}
 	lookup, cancel := context.WithTimeout(ctx, s.broker.Delays().ForCatalog(lookupTime))
 	defer cancel()
-	byChain, err := s.readLeaders(lookup)
+	byChain, err := withoutWaiting(lookup, s, s.readLeaders)
 	if err != nil {
-		byChain = cached.byChain
+		byChain = s.lastLeaders(cached)
 	}
 	if ctx.Err() == nil {
 		s.leaders.Store(&leaders{byChain, time.Now()})
@@ -77,13 +81,38 @@ func (s *Service) otherLeaders(ctx context.Context) map[segment.Chain]topic.Endp
 	return byChain
 }
 
+// lastLeaders prefers the announcements of the last poll, because no client may have requested a lookup for a long time.
+func (s *Service) lastLeaders(cached *leaders) map[segment.Chain]topic.Endpoint {
+	announced := s.announced.Load()
+	if announced == nil {
+		return cached.byChain
+	}
+	e, byChain := s.broker.As(broker.Caller{}), map[segment.Chain]topic.Endpoint{}
+	for shard := range segment.Shard(e.Shards()) {
+		c := segment.Chain{Epoch: e.Epoch(), Shard: shard}
+		at, ok := announced.Latest(c)
+		if !ok {
+			at = topic.Endpoint{ID: NoLeader, Rack: at.Rack}
+		}
+		byChain[c] = at
+	}
+	return byChain
+}
+
+// leads reports whether this writer serves a log. Appends need no confirmed claim, so it remains the leader in an outage.
+func (s *Service) leads(ctx context.Context, log broker.Log) bool {
+	_, err := withoutWaiting(ctx, s, func(ctx context.Context) (segment.Seq, error) {
+		first, _, err := log.Span(ctx)
+		return first, err
+	})
+	return err == nil || s.hasOutages() && chainread.IsOutage(err) && !chainread.LogStopped(err)
+}
+
 // LeaderOf returns the listener of a chain's owner, or ErrNoLeader.
 func (s *Service) LeaderOf(ctx context.Context, c segment.Chain) (topic.Endpoint, error) {
 	self := s.options().self
-	if log := s.broker.LogOf(c); self.Host != "" && log.Exists() {
-		if _, _, err := log.Span(ctx); err == nil {
-			return self, nil
-		}
+	if log := s.broker.LogOf(c); self.Host != "" && log.Exists() && s.leads(ctx, log) {
+		return self, nil
 	}
 	if at, ok := s.otherLeaders(ctx)[c]; ok && at.ID != NoLeader && at.ID != self.ID {
 		return at, nil

@@ -178,6 +178,8 @@ func (s *Service) directoryFor(ctx context.Context, q MetadataQuery) (d *Directo
 	}
 	lookup, cancel := context.WithTimeout(ctx, s.broker.Delays().ForCatalog(patience))
 	defer cancel()
+	lookup, stop := s.unlessOutage(lookup)
+	defer stop()
 	if q.All || len(q.Topics) != 1 || len(q.IDs) > 0 || s.broker.PrefixCache().Get().CheckName(q.Topics[0]) != nil {
 		d, err = s.Directory(lookup)
 	} else { // a client that creates topics one by one must not list them all each time
@@ -211,6 +213,11 @@ func (s *Session) createOnFirstUse(ctx context.Context, prefix topic.Prefix, mis
 			wanted, names = append(wanted, NewTopic{Name: name, Partitions: -1}), append(names, name)
 		}
 	}
+	if len(wanted) == 0 {
+		return out
+	}
+	ctx, cancel := s.unlessOutage(ctx)
+	defer cancel()
 	results := s.CreateTopics(ctx, wanted)
 	defined, err := s.DefinitionsOf(ctx, names)
 	for i, name := range names {

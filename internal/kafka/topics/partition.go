@@ -16,7 +16,7 @@ import (
 )
 
 // maxBookmarks bounds the consumers at different offsets of one partition that fetch without a seek.
-// Once a writer has manyPartitions, each further one gets fewBookmarks.
+// Once requests have used manyPartitions, each further one gets fewBookmarks.
 const maxBookmarks, manyPartitions, fewBookmarks = 128, 500, 8
 
 // partition is a partition that this writer leads, in one term. It is registered before its topic
@@ -33,23 +33,25 @@ type partition struct {
 	wasEmpty       atomic.Bool // it was viewed before its stream's first row
 	transactional  atomic.Bool // it is known to have rows of transactions
 	topicJournaled atomic.Bool // see journalTopics
+	prepared       atomic.Bool // see preparation
+	used           atomic.Bool // see noteUse; set under Service.mu
 	deleted        atomic.Pointer[finalDelete]
 	postponed      atomic.Pointer[postponedDelete]
 	live           atomic.Pointer[liveRows]
 	startLease     atomic.Pointer[broker.ReadLease] // under which first was confirmed; see loadNeighbours
-	bookmarkLimit  int
 
 	viewed, startChecked, loadStarted instant
 	refused                           atomic.Pointer[int64] // the last offset whose read was slow and could not be detached
 
-	mu        sync.Mutex
-	bookmarks []keptBookmark // the newest is last
-	first     bookmark       // the first live row when it was last looked up; the offset is -1 before
-	endSeen   int64          // the offset of the newest bookmark at the end, or -1
-	failed    []failedRead
-	search    *endSearch
-	earlier   earlierBegins
-	producers []ProducerState // the most recent is last
+	mu            sync.Mutex
+	bookmarkLimit int
+	bookmarks     []keptBookmark // the newest is last
+	first         bookmark       // the first live row when it was last looked up; the offset is -1 before
+	endSeen       int64          // the offset of the newest bookmark at the end, or -1
+	failed        []failedRead
+	search        *endSearch
+	earlier       earlierBegins
+	producers     []ProducerState // the most recent is last
 }
 
 // bookmark means that the first row from pos on has the offset, unless it was deleted or follows a gap.
@@ -97,7 +99,7 @@ func (s *Session) openPartition(ctx context.Context, need broker.Need, p Partiti
 	log := s.broker.StreamLog(stream)
 	if !log.Exists() {
 		if !preloaded && s.Cached(p.Topic).CheckPartition(p) != nil {
-			rec, err := s.Definition(ctx, p.Topic)
+			rec, err := s.promptDefinition(ctx, p.Topic)
 			if err = cmp.Or(err, rec.CheckPartition(p)); err != nil {
 				return nil, err
 			}
@@ -106,14 +108,47 @@ func (s *Session) openPartition(ctx context.Context, need broker.Need, p Partiti
 	}
 	open := s.register(p, stream, log)
 	if open.record.Load() == nil {
-		rec, err := s.Definition(ctx, p.Topic)
+		rec, err := s.promptDefinition(ctx, p.Topic)
 		if err = cmp.Or(err, rec.CheckPartition(p)); err != nil {
 			s.close(func(_ Partition, other *partition) bool { return other == open })
 			return nil, err
 		}
 		open.define(&rec)
 	}
+	s.noteUse(open)
 	return open, nil
+}
+
+// promptDefinition is Definition, but does not wait during an outage.
+func (s *Service) promptDefinition(ctx context.Context, name string) (Definition, error) {
+	return withoutWaiting(ctx, s, func(ctx context.Context) (Definition, error) { return s.Definition(ctx, name) })
+}
+
+// noteUse gives maxBookmarks to the first partitions that requests use, rather than to those that are only prepared.
+func (s *Service) noteUse(p *partition) {
+	if p.used.Load() {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p.closed.Load() || p.used.Swap(true) {
+		return
+	}
+	s.inUse++
+	if s.inUse <= manyPartitions {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.bookmarkLimit = maxBookmarks
+	}
+}
+
+// markClosed needs s.mu.
+func (s *Service) markClosed(p *partition) {
+	p.closed.Store(true)
+	s.closings.Add(1)
+	if p.used.Load() {
+		s.inUse--
+	}
 }
 
 // define sets the record unless the partition has one. The log learns of an import before a consumer
@@ -149,12 +184,9 @@ func (s *Service) register(p Partition, stream string, log broker.Log) *partitio
 	if old := s.partitions[p]; old != nil && old.log == log {
 		return old
 	} else if old != nil {
-		old.closed.Store(true)
+		s.markClosed(old)
 	}
-	s.partitions[p] = &partition{topic: p.Topic, stream: stream, index: p.Index, log: log, ended: s.ended, first: bookmark{offset: -1}, endSeen: -1, bookmarkLimit: maxBookmarks}
-	if len(s.partitions) > manyPartitions {
-		s.partitions[p].bookmarkLimit = fewBookmarks
-	}
+	s.partitions[p] = &partition{topic: p.Topic, stream: stream, index: p.Index, log: log, ended: s.ended, first: bookmark{offset: -1}, endSeen: -1, bookmarkLimit: fewBookmarks}
 	return s.partitions[p]
 }
 
@@ -164,7 +196,7 @@ func (s *Service) close(match func(Partition, *partition) bool) {
 	defer s.mu.Unlock()
 	for p, open := range s.partitions {
 		if match(p, open) {
-			open.closed.Store(true)
+			s.markClosed(open)
 			delete(s.partitions, p)
 			s.changes.Add(1)
 		}

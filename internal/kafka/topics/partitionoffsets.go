@@ -27,7 +27,7 @@ type PartitionStatus struct {
 	// Records is how many offsets in between were used, even by records that were compacted or aborted.
 	// It omits erased records, and the gaps of undeletes unless the topic is compacted.
 	Records int64
-	// SentBytes is as in PartitionSize, and Bytes is before compression. Unpublished means that they may
+	// SentBytes is as in PartitionSize, and Bytes is before compression. Unpublished means that they, and End, may
 	// lack acknowledged records.
 	SentBytes, Bytes int64
 	Unpublished      bool
@@ -68,6 +68,7 @@ func (s *Session) Partitions(ctx context.Context, name string, first, limit int)
 		chain, done := s.caller.ChainOf(e.stream), progress[first+i]
 		leader, _ := s.LeaderOf(ctx, chain)
 		out[i] = PartitionStatus{Stream: e.stream, Shard: chain.Shard, Leader: leader, Start: e.start, End: e.end.Next, Cleaned: done.Offset, CleanedAt: done.At}
+		out[i].Unpublished = e.unconfirmed != nil
 		if e.start >= 0 {
 			out[i].Records, err = topic.Lag(ctx, s.broker.State(), name, e.start, e.end)
 		}
@@ -116,7 +117,7 @@ func (s *Session) addSizes(ctx context.Context, prefix string, partitions []Part
 		var stored []catalog.Stream
 		for i, p := range page {
 			st := cmp.Or(listed[p.Stream], &broker.Stream{})
-			page[i].Unpublished = st.Unpublished != (segment.Pos{}) || slices.Contains(unasked, p.Shard)
+			page[i].Unpublished = p.Unpublished || st.Unpublished != (segment.Pos{}) || slices.Contains(unasked, p.Shard)
 			if st.Last != (segment.Pos{}) {
 				stored = append(stored, st.Stream)
 			}
@@ -152,8 +153,17 @@ func (s *Service) cleaningProgress(ctx context.Context, rec Definition) ([]clean
 	return cleaned.Load(ctx, s.broker.State(), keys)
 }
 
-// PartitionEnd returns the end of a partition's absorbed and mirrored rows.
+// PartitionEnd returns the end of the rows that consumers may see, on any process.
 func (s *Service) PartitionEnd(ctx context.Context, prefix topic.Prefix, stream string) (topic.End, error) {
+	unconfirmed, err := s.broker.UnconfirmedEnds(ctx, []string{stream})
+	if err = cmp.Or(err, unconfirmed[stream]); err != nil {
+		return topic.End{}, err
+	}
+	return s.recordedEnd(ctx, prefix, stream)
+}
+
+// recordedEnd is PartitionEnd, but misses the slots that another writer has stored and the catalog lacks.
+func (s *Service) recordedEnd(ctx context.Context, prefix topic.Prefix, stream string) (topic.End, error) {
 	if log := s.broker.StreamLog(stream); log.Exists() {
 		if end, err := log.Topics().End(ctx, stream); !chainread.LogStopped(err) {
 			return end, err

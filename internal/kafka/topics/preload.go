@@ -32,29 +32,37 @@ func (s *Session) preload(ctx context.Context, need broker.Need, partitions []Pa
 		}
 	}
 	s.mu.Unlock()
-	if len(cold) < 2 {
+	if len(cold) < 2 || s.InOutage() {
 		return s
 	}
+	ctx, cancel := s.unlessOutage(ctx)
+	defer cancel()
 	s = new(*s)
 	s.loadTogether(ctx, s.openTogether(ctx, need, cold), patience)
 	return s
 }
 
-// openTogether returns the partitions for which openPartition would succeed. One query keeps
-// missing partitions from being registered. A second one follows the registration; see partition.
-func (s *Session) openTogether(ctx context.Context, need broker.Need, partitions []Partition) (opened []*partition) {
+// openTogether returns the partitions for which openPartition would succeed.
+func (s *Session) openTogether(ctx context.Context, need broker.Need, partitions []Partition) []*partition {
 	grant, err := s.caller.Grant(need)
 	if err != nil {
 		return nil
 	}
+	prefix := s.broker.PrefixCache().Get()
+	return s.openAllowed(ctx, slices.DeleteFunc(partitions, func(p Partition) bool {
+		stream := prefix.Stream(p.Topic, p.Index)
+		return !grant.Allows(broker.OnPartition(p.Topic, stream)) || !prefix.Has(stream)
+	}))
+}
+
+// openAllowed is openTogether without a check of rights. One query keeps missing partitions from being
+// registered. A second one follows the registration; see partition.
+func (s *Session) openAllowed(ctx context.Context, partitions []Partition) (opened []*partition) {
 	ctx, cancel := context.WithTimeout(ctx, s.broker.Delays().ForCatalog(lookupTime))
 	defer cancel()
 	var unknown, names []string
+	var err error
 	prefix := s.broker.PrefixCache().Get()
-	partitions = slices.DeleteFunc(partitions, func(p Partition) bool {
-		stream := prefix.Stream(p.Topic, p.Index)
-		return !grant.Allows(broker.OnPartition(p.Topic, stream)) || !prefix.Has(stream)
-	})
 	for _, p := range partitions {
 		if s.Cached(p.Topic).CheckPartition(p) != nil {
 			unknown = append(unknown, p.Topic)

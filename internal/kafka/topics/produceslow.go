@@ -8,6 +8,7 @@ import (
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/chainread"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 )
 
 // A partition's first batch after a takeover can need the bucket, to find the next offset. It would
@@ -29,16 +30,29 @@ func (s *Session) awaitEnd(ctx context.Context, p *partition) error {
 	if p.endLoaded() {
 		return nil
 	}
+	if s.InOutage() {
+		return p.endInOutage(topic.ErrOutage)
+	}
+	ctx, cancel := s.unlessOutage(ctx)
+	defer cancel()
 	search := s.searchEnd(p)
 	patience := endPatience - time.Since(search.began)
 	if s.endMissed {
 		patience = min(patience, hastyPatience)
 	}
 	if awaitDone(ctx, search.done, patience); wakeup.Closed(search.done) {
-		return search.err
+		return p.endInOutage(search.err)
 	}
 	s.endMissed = true
-	return fmt.Errorf("%w: the next offset of stream %q needs the bucket or the catalog, which is slow; retry", broker.ErrBusy, p.stream)
+	return p.endInOutage(fmt.Errorf("%w: the next offset of stream %q needs the bucket or the catalog, which is slow; retry", broker.ErrBusy, p.stream))
+}
+
+// endInOutage drops the error of a search if the log has the end. The search is a read, which also needs a confirmed claim.
+func (p *partition) endInOutage(err error) error {
+	if err == nil || p.log.Topics().Loaded(p.stream) {
+		return nil
+	}
+	return err
 }
 
 func (s *Service) searchEnd(p *partition) *endSearch {

@@ -154,8 +154,12 @@ func (s *Service) checkNotReopened(ctx context.Context, v *verification) error {
 
 // checkNoTransaction refuses a plain batch from a producer whose open transaction has rows in the partition.
 func (s *Service) checkNoTransaction(ctx context.Context, open *partition, from *topic.Producer) error {
-	if err := s.listOpen(ctx, open.log); err != nil {
-		return err
+	if !s.hasListed(open.log) {
+		ctx, cancel := s.unlessOutage(ctx)
+		defer cancel()
+		if err := s.listOpen(ctx, open.log); err != nil {
+			return err
+		}
 	}
 	t := s.transactions.ofProducer(from.ID)
 	if _, included := t.MayInclude(open.record.Load().ID, open.index); !included || from.Epoch < t.Epoch {

@@ -117,6 +117,11 @@ func (s *Service) Run(ctx context.Context) {
 			s.noteLogEnds(ctx)
 		})
 	})
+	if s.hasOutages() {
+		running.Go(func() {
+			s.repeat(ctx, topicsPoll, "prepare partitions for a database outage", (&preparation{Service: s}).step)
+		})
+	}
 	sizes := &sizeRetention{Service: s, measured: map[string]measurement{}}
 	running.Go(func() { s.repeat(ctx, sizePoll, "apply retention.bytes", sizes.step) })
 	s.repeatOn(ctx, s.pollDue, topicsPoll, "update Kafka topics", (&topicWatch{Service: s}).step)
@@ -188,7 +193,11 @@ func (s *Service) loadEnds(ctx context.Context, log broker.Log) error {
 			}
 		}
 	}
-	// Any other error than an outage is reported to the partition's next user.
+	return s.loadEndsOf(ctx, log, streams)
+}
+
+// loadEndsOf returns only an outage. Any other error is reported to the partition's next user.
+func (s *Service) loadEndsOf(ctx context.Context, log broker.Log, streams []string) error {
 	if err := s.listOpen(ctx, log); chainread.IsOutage(err) {
 		return err
 	}

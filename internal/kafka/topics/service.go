@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/broker"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/server/access"
 	"github.com/strandline/strandline/internal/server/memlimit"
 )
@@ -33,6 +34,10 @@ type Service struct {
 	lone     loneLookups
 	recheck  recheck
 
+	announced   atomic.Pointer[topic.Announcements] // as of the last poll or lookup; see lastLeaders
+	pollStalled atomic.Bool                         // see watchPoll
+	closings    atomic.Uint64                       // counts closed partitions
+
 	traffic trafficMeter
 	sampled atomic.Pointer[sizeSample] // nil unless the last sample succeeded
 
@@ -54,6 +59,7 @@ type Service struct {
 
 	mu         sync.Mutex
 	partitions map[Partition]*partition // those that this writer serves
+	inUse      int                      // how many of them requests have used
 	deleting   map[string]bool          // the IDs of the topics that a goroutine is deleting
 }
 

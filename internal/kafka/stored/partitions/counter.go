@@ -69,7 +69,7 @@ func (c *counter) advance(unabsorbed segment.Pos) {
 	}
 }
 
-// end returns the end of the absorbed and the mirrored rows. It takes the
+// end returns the end of the absorbed, stored and mirrored rows. It takes the
 // result of Log.Frontier. The lock is held.
 func (c *counter) end(unabsorbed segment.Pos, unseen segment.Seq) topic.End {
 	c.advance(unabsorbed)

@@ -9,7 +9,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 )
 
-// End returns the end of the rows that consumers may see, which are the absorbed and the mirrored ones.
+// End returns the end of the rows that consumers may see, which are the absorbed, stored and mirrored ones.
 func (s *Shard) End(ctx context.Context, stream string) (topic.End, error) {
 	c, err := s.loadCounter(ctx, stream)
 	if err != nil {
@@ -49,11 +49,13 @@ func (s *Shard) Begins(ctx context.Context, stream string, ended func(uint64) bo
 const (
 	// QuietTime is how long a partition has no append before its end is saved.
 	QuietTime = 10 * time.Second
-	// counterLife is how long an unused counter stays in memory.
+	// keptCounters stay in memory however long they are unused, because loading one needs the catalog. They take about 10 MiB.
+	keptCounters = 25_000
+	// counterLife is how long a further unused counter stays.
 	counterLife = 10 * time.Minute
 )
 
-// SaveEnds saves the ends of the partitions that have been quiet for a time, and drops unused counters.
+// SaveEnds saves the ends of the partitions that have been quiet for a time, and drops surplus counters.
 // A failure only costs reads: the next owner, or whoever deletes the last rows, finds the ends in those.
 func (s *Shard) SaveEnds(ctx context.Context, quiet time.Duration) {
 	type unsaved struct {
@@ -70,7 +72,7 @@ func (s *Shard) SaveEnds(ctx context.Context, quiet time.Duration) {
 		case c.loading != nil || now.Sub(c.appended) < quiet:
 		case c.saved != c.absorbed.Last:
 			due = append(due, unsaved{stream, c, c.absorbed})
-		case len(c.marks) == 0 && now.Sub(c.used) > counterLife:
+		case len(cs.byStream) > keptCounters && len(c.marks) == 0 && now.Sub(c.used) > counterLife:
 			delete(cs.byStream, stream)
 		}
 	}

@@ -16,7 +16,7 @@ type Log interface {
 
 // RowLog tracks rows from the queue to the disk and the bucket.
 type RowLog interface {
-	// Frontier returns the first row that is not absorbed, and the first that is not mirrored either.
+	// Frontier returns the first row that is not absorbed, and the first that is neither stored nor mirrored.
 	Frontier() (unabsorbed segment.Pos, unseen segment.Seq)
 	// AwaitQueued waits until the queued frames of the matching streams are written or refused.
 	// That includes the frames of an append that holds the append lock.
@@ -55,6 +55,8 @@ type Ownership interface {
 	Term() (_ segment.Term, stopped bool)
 	// ConfirmOwner queries the catalog, and fails if the stream's shard has a newer owner.
 	ConfirmOwner(ctx context.Context, stream string) error
+	// InOutage reports whether the owner appends without the catalog. It does no I/O.
+	InOutage() bool
 }
 
 // Entry is a producer's last append.

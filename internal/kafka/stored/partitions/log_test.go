@@ -108,6 +108,8 @@ func (l *fakeLog) Term() (segment.Term, bool) { return 1, false }
 
 func (l *fakeLog) ConfirmOwner(context.Context, string) error { return l.notOwner }
 
+func (l *fakeLog) InOutage() bool { return false }
+
 func (l *fakeLog) last() segment.Seq { return segment.Seq(len(l.rows)) }
 
 // produce makes the calls of a real log for a batch of one part.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/bucket/slotread"
+	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -45,6 +46,8 @@ func (s *Shard) readRows(ctx context.Context, stream string, from segment.Pos, n
 
 // planRows locates n consecutive rows in the bucket.
 func (s *Shard) planRows(ctx context.Context, stream string, from segment.Pos, n int) (catalog.Plan, error) {
+	ctx, cancel := topic.UntilOutage(ctx, s.log.InOutage)
+	defer cancel()
 	pinned, err := s.log.PinAbsorbed(ctx)
 	if err != nil {
 		return catalog.Plan{}, err

@@ -70,6 +70,11 @@ func (s *Shard) FindRetry(ctx context.Context, a *Append, last Entry) (StoredBat
 
 // refuse returns reason only on the current owner. A replaced one has not seen the producer's later batches.
 func (s *Shard) refuse(ctx context.Context, a *Append, reason error) error {
+	ctx, cancel := topic.UntilOutage(ctx, s.log.InOutage)
+	defer cancel()
+	// The outage may go unnoticed, because this batch holds up the appends that would show it.
+	ctx, stop := context.WithTimeout(ctx, s.opts.extend(queryTimeout))
+	defer stop()
 	return cmp.Or(s.log.ConfirmOwner(ctx, a.Stream), reason)
 }
 

@@ -6,8 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"net"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -87,14 +90,32 @@ type Announcements map[string]leaderRecord
 // ReadAnnouncements skips unreadable records.
 func ReadAnnouncements(ctx context.Context, state catalog.StateStore) (Announcements, error) {
 	records, err := catalog.AllState(ctx, state, leaderPrefix)
+	return AnnouncementsIn(slices.Values(records)), err
+}
+
+// AnnouncementKeys returns the keys of some shards' records.
+func AnnouncementKeys(shards uint32) (keys []string) {
+	for shard := range segment.Shard(shards) {
+		keys = append(keys, leaderKey(shard))
+	}
+	return keys
+}
+
+// AnnouncementsIn skips other records, and unreadable ones.
+func AnnouncementsIn(records iter.Seq[catalog.StateRecord]) Announcements {
 	announced := Announcements{}
-	for _, stored := range records {
+	for stored := range records {
 		var rec leaderRecord
-		if json.Unmarshal(stored.Value, &rec) == nil {
+		if strings.HasPrefix(stored.Key, leaderPrefix) && json.Unmarshal(stored.Value, &rec) == nil {
 			announced[stored.Key] = rec
 		}
 	}
-	return announced, err
+	return announced
+}
+
+// Latest is Listener for the last owner that has announced itself.
+func (a Announcements) Latest(c segment.Chain) (Endpoint, bool) {
+	return a.Listener(c, a[leaderKey(c.Shard)].Term)
 }
 
 // Listener returns what the owner of a chain has announced in a term.

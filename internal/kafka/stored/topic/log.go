@@ -118,7 +118,7 @@ type Log interface {
 	// NoteImport makes the writer refuse native appends to a topic until it has seen that the topic is
 	// not being imported, even during a catalog outage.
 	NoteImport(name string)
-	// End returns the end of the rows that consumers may see, which are the absorbed and the
+	// End returns the end of the rows that consumers may see, which are the absorbed, stored and
 	// mirrored ones. Imported rows must be absorbed. Only a partition's first use makes requests.
 	End(ctx context.Context, stream string) (End, error)
 	// NextOffset returns the offset that the partition's next record will get, which can be beyond End.
@@ -133,9 +133,11 @@ type Log interface {
 	Delays() latency.Delays
 	// Acknowledges reports false if a shard has stopped, or its transactions' batches need uploads that are stalled.
 	Acknowledges(shard segment.Shard) bool
+	// InOutage reports whether the writer has found the catalog unavailable, and appends without it. It makes no request.
+	InOutage() bool
 	// Loaded reports whether End needs no request.
 	Loaded(stream string) bool
-	// AwaitVisible returns the seq after a shard's absorbed and mirrored rows, once they include seq.
+	// AwaitVisible returns the seq after a shard's absorbed, stored and mirrored rows, once they include seq.
 	// With seq 0 it does not wait. End then covers those rows, apart from Begins.Withheld.
 	AwaitVisible(ctx context.Context, shard segment.Shard, seq segment.Seq) (next segment.Seq, _ error)
 	// ReadWatched is the writer's Read, and reports the origin of the rows to w.
