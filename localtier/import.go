@@ -19,6 +19,10 @@ func (l topicLog) Import(ctx context.Context, stream string, in topic.Imported) 
 	if err := l.check(ctx, stream); err != nil {
 		return nil, err
 	}
+	// An importer relies on refusals and barriers, which show the partition's end. So it needs a confirmed claim.
+	if _, err := l.w.route(ctx, stream); err != nil {
+		return nil, err
+	}
 	s, err := l.w.beginAppend(ctx, stream, AckShared)
 	if err != nil {
 		return nil, err
