@@ -36,3 +36,24 @@ func TestRecordLossWritesOncePerPage(t *testing.T) {
 		t.Errorf("%v, %v after %d updates", got, err, state.updates)
 	}
 }
+
+// A new owner records a gap before each attempt to place its fence. The old owner's slots can come in between.
+func TestGapFollowsTheSlotThatWonARaceForTheFence(t *testing.T) {
+	t.Parallel()
+	at := func(seq segment.Seq) segment.Pos { return segment.Pos{Epoch: 1, Seq: seq} }
+	losses := lossList{{OffsetGap: OffsetGap{At: at(10), Term: 1}}, {OffsetGap: OffsetGap{At: at(20), Term: 1}}}
+	savedBetween := End{Last: at(5), Next: 3}.skipLosses("topics/t/0", losses[:1])
+	for name, c := range map[string]struct {
+		end  End
+		gaps int64
+	}{
+		"no row in that slot":     {End{Last: at(5), Next: 3}, 2},
+		"its last row":            {End{Last: at(19), Next: 7}, 1},
+		"saved between the races": {End{Last: at(19), Next: 7}.Following(savedBetween), 1},
+		"a row of the new owner":  {End{Last: at(20), Next: 8 + LossGap}, 0},
+	} {
+		if got := c.end.skipLosses("topics/t/0", losses).Next; got != c.end.Next+c.gaps*LossGap {
+			t.Errorf("%s: offset %d after %d, want %d gaps", name, got, c.end.Next, c.gaps)
+		}
+	}
+}
