@@ -19,7 +19,7 @@ type Ack string
 const (
 	AckDefault Ack = ""       // the writer's own
 	AckLocal   Ack = "local"  // durable on the writer's disk: losing that disk can lose what is not published yet
-	AckShared  Ack = "shared" // in the bucket and absorbed: survives the writer and its disk
+	AckShared  Ack = "shared" // in the bucket: survives the writer and its disk
 	// AckMirrored is on the writer's disk and in the catalog, and survives the loss of either. Without
 	// a mirror, or when it is overloaded, it waits as AckShared does.
 	AckMirrored Ack = "mirrored"

@@ -271,7 +271,7 @@ func (a *assigner) heartbeat(ctx context.Context) error {
 	a.beat = nil
 	sent := time.Now()
 	call := a.w.opts.latency.calls.Begin(0)
-	err := a.limits.heartbeats.Send(ctx, put)
+	err := a.limits.contact.write(func() error { return a.limits.heartbeats.Send(ctx, put) })
 	call.End(catalogResponded(err))
 	if err != nil {
 		return fmt.Errorf("send the writer's heartbeat: %w", err)

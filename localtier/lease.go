@@ -20,7 +20,11 @@ func (s *shardLog) renewLoop(ctx context.Context) {
 	poll := wakeup.Poll{Pause: func(wakeup.Outcome) time.Duration { return wait }}
 	poll.Run(ctx, func(ctx context.Context) error {
 		asked, seen := s.now(), s.ChainRow()
-		row, err := s.catalog.RenewChain(ctx, s.chain, s.owner, s.term, s.cfg.LeaseTime)
+		var row catalog.ChainRow
+		err := s.limits.contact.write(func() (err error) {
+			row, err = s.catalog.RenewChain(ctx, s.chain, s.owner, s.term, s.cfg.LeaseTime)
+			return err
+		})
 		if err == nil {
 			if !s.lease.Good() {
 				s.rollback.noteLapse()

@@ -141,6 +141,7 @@ type limits struct {
 	mirror  *mirroring.Sender
 	latency *writerLatency
 	level   storeLevel
+	contact catalogContact
 
 	heartbeats *lostcommits.Heartbeats // a static writer sends them only with mirroring
 

@@ -125,6 +125,7 @@ func (p *progress) addStored(seg wal.SealedSegment, slot *placed) {
 		slot.standing.Footer = nil
 	}
 	p.stored, p.storedNext = seg.ID, seg.Next
+	p.lastStored = time.Now()
 	p.storedBytes += slot.standing.Info.Size
 	p.keptChunks += slot.chunks()
 }

@@ -19,6 +19,7 @@ type watchedShard interface {
 	StoppedBy() error
 	lastAbsorbed() segment.ID
 	unpublished() (segments int, bytes int64)
+	waitsOnlyForCatalog() bool
 }
 
 // stalls observes the three steps from an append to the bucket: write, seal and publish. The
@@ -73,7 +74,11 @@ func (s *stalls) reason() string {
 	if s.shard.StoppedBy() != nil {
 		return "" // its state reports that
 	}
-	return cmp.Or(s.writeStalled(), s.publishing.Stalled(), s.sealStalled())
+	publishing := s.publishing.Stalled()
+	if publishing != "" && s.shard.waitsOnlyForCatalog() {
+		publishing = "" // Writer.Outage reports that
+	}
+	return cmp.Or(s.writeStalled(), publishing, s.sealStalled())
 }
 
 // slowUpload is longer than an upload to a working bucket normally takes.

@@ -32,6 +32,7 @@ type progress struct {
 	lastErrAt    time.Time
 	lastDoing    string // what failed with it
 	lastAbsorbed time.Time
+	lastStored   time.Time
 
 	hiddenThrough segment.Seq // see hideBefore
 

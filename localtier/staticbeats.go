@@ -35,7 +35,7 @@ func (w *Writer) staticBeatLoop(ctx context.Context) {
 		if o.mirror.Known() != mirrortable.Enabled || o.witness.Stale() != nil {
 			return
 		}
-		if heartbeats.Send(ctx, put) != nil {
+		if w.limits.contact.write(func() error { return heartbeats.Send(ctx, put) }) != nil {
 			return // the shards report a failing catalog or disk
 		}
 		saved := saveBeat(o.fs(), filepath.Join(o.Dir, staticBeatFile), heartbeats.Last()) == nil

@@ -33,6 +33,9 @@ func (s *shardLog) status() ShardStatus {
 	out.State, out.Stalled = s.stateOf(stopped), s.stalls.reason()
 	out.ProducerWindow, out.ProducerWarning = s.producers.Status()
 	out.Blocked, out.RefWarning = s.sealer.Blocked(), s.sealer.RefWarning()
+	if s.limits.contact.isOver(last, out.LastErrorAt) {
+		last = nil
+	}
 	if stopped != nil {
 		last = stopped
 	}

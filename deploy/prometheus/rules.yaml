@@ -78,7 +78,7 @@ groups:
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlineleaselost
       - alert: StrandlineShardOwnerless
         expr: >-
-          max(strandline_chains{state="ownerless"}) > 0
+          max(strandline_chains{state="ownerless"}) > 0 unless on () min(strandline_catalog_outage_seconds) > 0
         for: 10m
         labels:
           severity: critical
@@ -114,7 +114,7 @@ groups:
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlineshardstalled
       - alert: StrandlineRowsOnOneDisk
         expr: >-
-          strandline_cursor_lag_seconds{cursor="absorbed"} > 120
+          strandline_cursor_lag_seconds{cursor="absorbed"} > 120 unless ignoring (cursor) strandline_shard_stored_slots > 0
         for: 5m
         labels:
           severity: critical
@@ -319,7 +319,7 @@ groups:
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinesettlebehind
       - alert: StrandlineDutyStalled
         expr: >-
-          strandline_duty_stalled == 1
+          strandline_duty_stalled == 1 unless on () min(strandline_catalog_outage_seconds) > 0
         for: 0m
         labels:
           severity: warning
@@ -389,6 +389,15 @@ groups:
         annotations:
           summary: 'Compaction is lagging because of --budget-bytes or --budget-requests.'
           runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinebudgetstarved
+      - alert: StrandlineDatabaseOutage
+        expr: >-
+          strandline_catalog_outage_appends_left_seconds and strandline_catalog_outage_seconds > 15
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The database is unavailable to {{ $labels.instance }}. {{ if gt $value 0.0 }}Its appends continue for another {{ $value | humanizeDuration }}.{{ else }}Its appends have stopped.{{ end }}'
+          runbook_url: https://github.com/strandline/strandline/blob/main/docs/operations.md#strandlinedatabaseoutage
       - alert: StrandlineCatalogAway
         expr: >-
           sum by (instance) (rate(strandline_catalog_verb_seconds_count{outcome="unavailable"}[2m])) > 0 unless sum by (instance) (rate(strandline_catalog_verb_seconds_count{outcome="ok"}[2m])) > 0

@@ -9,6 +9,7 @@ import (
 
 	"github.com/strandline/strandline/internal/base/printable"
 	"github.com/strandline/strandline/internal/node"
+	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/localtier"
 )
 
@@ -40,6 +41,15 @@ func (b *Broker) Ready(ctx context.Context) error {
 		return nil
 	}
 	return b.readiness.run(ctx, b.opts.ReadyCheck)
+}
+
+// Outage returns nil unless this process is a writer whose database is unavailable. notReady is the
+// result of Ready. It makes no request.
+func (b *Broker) Outage(notReady error) *health.Outage {
+	if b.opts.Process.Outage == nil {
+		return nil
+	}
+	return health.OutageOf(b.opts.Process.Outage(), b.Dependencies().CatalogLacks, notReady)
 }
 
 // cachedCheck keeps the last result of a check.

@@ -38,6 +38,11 @@ func (n nodeInspector) Status(ctx context.Context, q StatusQuery) (*health.Statu
 	ctx = standby.Unconfirmed(ctx)
 	reading, cancel := q.until(ctx, readDeadline(ctx))
 	defer cancel()
+	if q.inOutage != nil {
+		var stop func()
+		reading, stop = health.UntilOutage(reading, n.Node, q.inOutage)
+		defer stop()
+	}
 	var probe sync.WaitGroup
 	var bucketTook time.Duration
 	if q.Probe {
@@ -112,6 +117,8 @@ type StatusQuery struct {
 	Probe bool
 	// Partial limits the time, and accepts an incomplete status. Otherwise a status is complete or fails.
 	Partial bool
+
+	inOutage func() bool // nil in a command, which has no earlier calls to judge the database by
 }
 
 func (q StatusQuery) until(ctx context.Context, deadline time.Time) (context.Context, context.CancelFunc) {
@@ -129,6 +136,9 @@ func (s *Session) Status(ctx context.Context, q StatusQuery) (*health.Report, er
 	own, err := s.OwnShards()
 	if err != nil {
 		return nil, err
+	}
+	if s.role != RoleCommand {
+		q.inOutage = func() bool { return s.Outage(nil) != nil }
 	}
 	st, err := s.inspector.Status(ctx, q)
 	if err != nil {
@@ -156,6 +166,7 @@ func (s *Session) Status(ctx context.Context, q StatusQuery) (*health.Report, er
 		return nil, err
 	}
 	st.AddLiveness(measured, alive)
+	st.Outage = s.Outage(notReady)
 	s.addLimited(ctx, st, measured.Address)
 	report, err := s.opts.Process.Report(standby.Unconfirmed(ctx), st, notReady)
 	if err == nil && report.Incomplete != nil && !q.Partial {

@@ -13,7 +13,7 @@ import (
 )
 
 const minAckEffects = `A minimum acknowledgement has these effects:
-  - Appends that ask for less get the minimum, so all appends wait during a catalog outage.
+  - Appends that ask for less get the minimum, so none is acknowledged from one disk alone.
   - With shared, or while mirroring is off, every append waits for an upload.
 `
 

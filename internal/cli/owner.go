@@ -54,7 +54,7 @@ func (o *ownerFlags) register(f *pflag.FlagSet) {
 	o.writer.MirrorRate, o.writer.MirrorMax = node.MirrorRate, localtier.DefaultMirrorMax
 	f.Var((*sizeFlag)(&o.writer.MirrorRate), "mirror-rate", "ceiling on the compressed bytes per second that this writer copies to the catalog; at it, or at what the database sustains, the busiest shards are delayed, then wait for the bucket")
 	f.Var((*sizeFlag)(&o.writer.MirrorMax), "mirror-max", "maximum bytes that this writer keeps in the catalog; beyond it, ack=mirrored waits for the bucket")
-	f.DurationVar(&o.writer.LeaseTime, "lease-time", localtier.DefaultLeaseTime, "shard lease duration, and how long ack=local appends continue while the catalog is unreachable, 1s to 1h")
+	f.DurationVar(&o.writer.LeaseTime, "lease-time", localtier.DefaultLeaseTime, "shard lease duration, and the longest that appends continue while the catalog is unreachable, 1s to 1h")
 	f.Var((*sizeFlag)(&o.writer.MinFreeDisk), "min-free-disk", "reject appends when free disk space is below this size")
 	o.consumerHold, o.quarantineMax = localtier.DefaultConsumerHold, localtier.DefaultQuarantineMax
 	f.Var(&o.consumerHold, "consumer-hold-max", "maximum local data kept per shard for lagging consumers, at least 64MiB; if set, up also applies it to the bucket")

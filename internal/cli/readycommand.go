@@ -11,6 +11,9 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/strandline/strandline/internal/base/printable"
+	"github.com/strandline/strandline/internal/server/health"
 )
 
 // readyFlags are the knobs of `ready`.
@@ -25,7 +28,7 @@ func (a *diagnoseCommands) readyCommand() *cobra.Command {
 		Use:   "ready",
 		Short: "Check whether a server is ready",
 		Long: "Queries /readyz and exits 0 if the server is ready or 5 if it is not. Use it as a container health check.\n\n" +
-			"A writer is not ready if its disk is full or a shard is fenced or halted. An auditor or reader is not ready if it has " +
+			"A writer is not ready if its disk is full or a shard is fenced or halted. During a database outage, it stays ready until a lease ends, and says how long that is. An auditor or reader is not ready if it has " +
 			"not reached the catalog and bucket recently.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.ready(cmd.Context(), r) },
@@ -58,34 +61,45 @@ func (a *diagnoseCommands) ready(ctx context.Context, r *readyFlags) error {
 		return &exitError{code: exitUnavailable, err: fmt.Errorf("%s is not ready: %w", u.Host, asked(err))}
 	}
 	if a.json {
-		return a.printJSON(map[string]string{"status": said})
+		return a.printJSON(said)
 	}
-	_, err = fmt.Fprintln(a.out, said)
+	if said.Outage != nil {
+		said.Status += "\n" + printable.Text(said.Outage.What)
+	}
+	_, err = fmt.Fprintln(a.out, said.Status)
 	return err
 }
 
 // maxReadyBytes bounds what is read of an answer.
 const maxReadyBytes = 64 << 10
 
+// readyReport is what ready prints with --json.
+type readyReport struct {
+	Status string         `json:"status"`
+	Outage *health.Outage `json:"outage,omitempty"`
+}
+
 // askReady is the status of a process that is ready, or why it is not.
-func askReady(c *http.Client, req *http.Request) (string, error) {
+func askReady(c *http.Client, req *http.Request) (readyReport, error) {
 	resp, err := c.Do(req)
 	if err != nil {
-		return "", err
+		return readyReport{}, err
 	}
 	defer func() { _ = resp.Body.Close() }() // it was read, or why not is known
 	var said struct {
 		Status, Title, Detail any
 		Holds                 []string
+		Outage                *health.Outage
 	}
 	if err := json.NewDecoder(io.LimitReader(resp.Body, maxReadyBytes)).Decode(&said); err != nil {
-		return "", fmt.Errorf("%s, and the response is not from Strandline: %w", resp.Status, err)
+		return readyReport{}, fmt.Errorf("%s, and the response is not from Strandline: %w", resp.Status, err)
 	}
 	if resp.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("%v: %v", said.Title, said.Detail)
+		return readyReport{}, fmt.Errorf("%v: %v", said.Title, said.Detail)
 	}
+	report := readyReport{Status: fmt.Sprint(said.Status), Outage: said.Outage}
 	if len(said.Holds) > 0 {
-		return fmt.Sprintf("%v, but deletes are held: %s", said.Status, strings.Join(said.Holds, ", ")), nil
+		report.Status += ", but deletes are held: " + strings.Join(said.Holds, ", ")
 	}
-	return fmt.Sprint(said.Status), nil
+	return report, nil
 }

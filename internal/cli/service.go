@@ -237,6 +237,7 @@ func (s *service) effectiveAck(ack localtier.Ack) localtier.Ack {
 func (s *service) process() health.Process {
 	p := health.Process{
 		Shards: s.writer.Shards,
+		Outage: s.writer.Outage,
 		Left: func(ctx context.Context) ([]node.LeftShard, error) {
 			now := s.writer.Epoch()
 			return s.left(ctx, now.Topology, now.Writer)

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -27,7 +28,8 @@ func (a *diagnoseCommands) statusCommand() *cobra.Command {
 			"writer; it also works with no server running. With --server, or with no deployment in the current directory, a writer does " +
 			"that for you. It does not verify stored data: use fsck for that.\n\n" +
 			"The verdict counts new streams at once in a small deployment, and otherwise says that it lacks them. --json and --verbose count a stream once it has an uploaded row.\n\n" +
-			"Responds within 15 s, apart from counting the objects of a large bucket. If the database or the bucket is too slow for that, it names the cause, marks the status as incomplete and exits with 5.\n\n" +
+			"Responds within 15 s, apart from counting the objects of a large bucket. If the database or the bucket is too slow for that, it names the cause, marks the status as incomplete and exits with 5. " +
+			"During a database outage, give --server the address of a writer, which reports within a few seconds whether appends continue, and for how long.\n\n" +
 			"Exits 0 whenever the whole status could be read, whatever the verdict. For a health check, use ready.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -48,6 +50,9 @@ func (a *diagnoseCommands) statusCommand() *cobra.Command {
 			if err != nil || report.Incomplete == nil {
 				return err
 			}
+			if report.Outage != nil {
+				return &exitError{exitUnavailable, errors.New("the rest of the status cannot be read until the database is available")}
+			}
 			if !report.Incomplete.CatalogResponds {
 				return fmt.Errorf("%w: the status could not be read; check that the database is running and reachable", catalog.ErrUnavailable)
 			}
@@ -65,6 +70,9 @@ func (a *diagnoseCommands) printStatus(report *health.Report, verbose bool) erro
 	fmt.Fprint(a.out, printable.Text(report.Verdict()))
 	for _, c := range st.LimitedCallers {
 		fmt.Fprintln(a.out, printable.Name(c.What))
+	}
+	if st.Incomplete != nil && st.Outage != nil {
+		return nil
 	}
 	if st.Incomplete != nil {
 		return cmp.Or(a.section(latencyLines(st)), a.section(memberLines(st)))

@@ -43,9 +43,9 @@ func (p writerProbe) Ready(ctx context.Context, address string) error {
 	if err != nil {
 		return err
 	}
-	status, err := askReady(&http.Client{Transport: p.transport}, req)
-	if err == nil && status != "ready" { // deletes are suspended
-		return errors.New(status)
+	said, err := askReady(&http.Client{Transport: p.transport}, req)
+	if err == nil && said.Status != "ready" { // deletes are suspended
+		return errors.New(said.Status)
 	}
 	return err
 }

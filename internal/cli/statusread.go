@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
@@ -11,6 +12,7 @@ import (
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/node"
 	"github.com/strandline/strandline/internal/server/health"
+	"github.com/strandline/strandline/objstore"
 )
 
 const (
@@ -59,7 +61,7 @@ func (a *diagnoseCommands) catalogStatus(ctx context.Context, tg target, objects
 	n, release, err := a.openForStatus(ctx, tg.backend, began)
 	defer release()
 	if err != nil {
-		return nil, err
+		return nil, explainUnreachable(err)
 	}
 	if n.Catalog == nil {
 		return unopenedStatus(ctx, n)
@@ -76,6 +78,16 @@ func (a *diagnoseCommands) catalogStatus(ctx context.Context, tg target, objects
 		return reading.value, reading.err
 	}
 	return reading.value, reading.value.AddObjects(ctx, n)
+}
+
+// explainUnreachable replaces the errors of all connection attempts with the first one's cause.
+func explainUnreachable(err error) error {
+	_, bucketFailed := errors.AsType[*objstore.Error](err)
+	cause, isNetwork := errors.AsType[*net.OpError](err)
+	if !errors.Is(err, catalog.ErrUnavailable) || bucketFailed || !isNetwork {
+		return err
+	}
+	return &exitError{exitUnavailable, fmt.Errorf("the database is unreachable (%w). %s", cause, health.WritersInOutage)}
 }
 
 // openForStatus returns a partial node if a slow dependency holds up the opening. Always call release.

@@ -85,7 +85,7 @@ func (s *service) watched() telemetry.Sources {
 		}
 		return nil
 	}
-	src.Ready = s.ready
+	src.Ready, src.Outage = s.ready, s.writer.Outage
 	src.Disk = &telemetry.Disk{Dir: s.tier.Dir, MinFree: s.flags.writer.MinFreeDisk, QuarantineMax: s.flags.writer.QuarantineMax, Left: s.leftBehind}
 	if s.audited != nil {
 		src = s.tier.audited(src, s.audited)
@@ -103,5 +103,5 @@ func (s *service) ready() error {
 	if now == nil {
 		return errRecovering
 	}
-	return now.Ready()
+	return errors.Join(now.Ready(), context.Cause(s.isolation.Serving()))
 }

@@ -25,6 +25,7 @@ func upgradeEffects(level formatlevel.Level, acks acklevel.Change) string {
 	}
 	if level < formatlevel.Release08 {
 		text += "  - The pending receipt of an erasure that searches many streams takes less space in the catalog.\n"
+		text += "  - With PostgreSQL, appends continue during a database outage until the leases end. Some reads make one more bucket request per shard.\n"
 	}
 	if level < formatlevel.Newest {
 		text += "  - Versions up to 0.7.0 can never use this deployment again. First upgrade all processes, and all programs that read the bucket.\n"

@@ -18,6 +18,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/topics"
 	"github.com/strandline/strandline/internal/recovery/check"
 	"github.com/strandline/strandline/internal/server/access"
+	"github.com/strandline/strandline/internal/server/health"
 	"github.com/strandline/strandline/internal/server/isolation"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
@@ -50,6 +51,8 @@ type problem struct {
 	Durable *durable `json:"durable,omitempty"`
 	// NotApplied means that the request had no effect (codes lease-lost, rate-limited and ack-overdue).
 	NotApplied bool `json:"not_applied,omitempty"`
+	// Outage is set while the database is unavailable (code not-ready).
+	Outage *health.Outage `json:"outage,omitempty"`
 	// Stream is the stream whose append failed, if a request to several streams fails.
 	Stream string `json:"stream,omitempty"`
 	// Shards and Results are those of a request in which every append failed.

@@ -2,24 +2,33 @@ package httpapi
 
 import (
 	"net/http"
+
+	"github.com/strandline/strandline/internal/server/health"
 )
 
 // readiness is the answer of a process that is ready.
 type readiness struct {
-	Status string   `json:"status"`
-	Holds  []string `json:"holds,omitempty"`
+	Status string         `json:"status"`
+	Holds  []string       `json:"holds,omitempty"`
+	Outage *health.Outage `json:"outage,omitempty"`
 }
 
 // ready says whether requests should come here: a writer whose shards all take rows (none
 // is poisoned, fenced or halted, and the disk has room); without a writer, a process whose
 // catalog and store answer.
 func (s *server) ready(w http.ResponseWriter, r *http.Request) {
-	if err := s.Broker.Ready(r.Context()); err != nil {
+	err := s.Broker.Ready(r.Context())
+	outage := s.Broker.Outage(err)
+	if err != nil {
+		detail := err.Error()
+		if outage.Explains(err) {
+			detail = outage.What + " " + outage.Next
+		}
 		w.Header().Set("Retry-After", "1")
-		writeProblem(w, problem{Status: http.StatusServiceUnavailable, Code: "not-ready", Title: "not ready", Detail: err.Error()})
+		writeProblem(w, problem{Status: http.StatusServiceUnavailable, Code: "not-ready", Title: "not ready", Detail: detail, Outage: outage})
 		return
 	}
-	answer := readiness{Status: "ready"}
+	answer := readiness{Status: "ready", Outage: outage}
 	if s.Holds != nil {
 		answer.Holds = s.Holds()
 	}

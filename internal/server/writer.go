@@ -84,6 +84,14 @@ func (w *Writer) Shards() []localtier.ShardStatus {
 	return nil
 }
 
+// Outage returns the current epoch's catalog outage, or nil.
+func (w *Writer) Outage() *localtier.Outage {
+	if e := w.Epoch(); e != nil {
+		return e.Outage()
+	}
+	return nil
+}
+
 // Close publishes pending rows and releases the shards, if Start has succeeded.
 func (w *Writer) Close(ctx context.Context) error {
 	if e := w.Epoch(); e != nil {

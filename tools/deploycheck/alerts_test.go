@@ -28,6 +28,13 @@ func mirroring(instance, enabled, acks, fallbacks string) []string {
 	}
 }
 
+func outage(instance, lasted, left string) []string {
+	labels := `{instance="` + instance + `"`
+	return []string{
+		one("strandline_catalog_outage_seconds", labels, lasted+constant), one("strandline_catalog_outage_appends_left_seconds", labels, left+constant),
+	}
+}
+
 // stories has one of each alert; TestAlertsFire fails for an alert without.
 var stories = map[string]story{
 	"StrandlineDown":           {[]string{`up{job="strandline",instance="w"} 0` + constant}, []string{`up{job="strandline",instance="w"} 1` + constant}},
@@ -57,6 +64,10 @@ var stories = map[string]story{
 	"StrandlineFailoverRepeated": {
 		[]string{`strandline_shard_failovers_total{instance="w"} 0+1` + constant, `strandline_writers_live{instance="w"} 2` + constant},
 		[]string{`strandline_shard_failovers_total{instance="w"} 9` + constant, `strandline_writers_live{instance="w"} 2` + constant},
+	},
+	"StrandlineDatabaseOutage": {
+		outage("w", "60", "200"),
+		slices.Concat(outage("healthy", "0", "0"), outage("brief", "5", "250")),
 	},
 	"StrandlineShardStalled": {
 		[]string{one("strandline_shard_stalled", shard, "1"+constant)},

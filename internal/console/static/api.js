@@ -112,7 +112,7 @@ export class Client {
   async status({ mayBeIncomplete = false } = {}) {
     const status = await this.json("v1/status", { objects: "false", writers: true, partial: true }); // counting objects would list the bucket
     if (status.incomplete && !mayBeIncomplete) throw new Problem({ title: "The status is incomplete", detail: status.problems[0].what, status: 503 }, new Headers());
-    this.waitedMs = status.silent ? WRITER_TIMEOUT_MS : 0;
+    this.waitedMs = status.silent || status.outage ? WRITER_TIMEOUT_MS : 0;
     const owned = new Map(status.shards.map((s) => [`${s.epoch}.${s.shard}.${s.term}`, s]));
     for (const chain of status.chains) {
       chain.local = owned.get(`${chain.epoch}.${chain.shard}.${chain.term}`);

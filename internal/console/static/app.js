@@ -1,11 +1,12 @@
 // Routing, sign-in and themes. A view's whole state is in the URL fragment.
 import { token } from "./api.js";
 import { auditor } from "./auditor.js";
-import { setRole } from "./commands.js";
+import { servedByWriter, setRole } from "./commands.js";
 import { cursors } from "./cursors.js";
 import { deletes } from "./deletes.js";
 import { card, code, field, form, h, link, note } from "./dom.js";
 import { group, groups } from "./groups.js";
+import { outageNotice } from "./outage.js";
 import { overview } from "./overview.js";
 import { Page } from "./page.js";
 import { receipts } from "./receipts.js";
@@ -84,7 +85,7 @@ function route() {
       : `This address belongs to ${role === "cache" ? "an object cache" : "an auditor"}, which does not serve this page. Use the console of a writer or reader.`);
   }
   page.watchConnection();
-  show(views.get(name)(page, role));
+  show(name !== "overview" && servedByWriter && outageNotice(page), views.get(name)(page, role));
 }
 
 const root = document.documentElement;

@@ -9,7 +9,7 @@ const NAMES_DEPLOYMENT = /--(server|dir|store|catalog) |topics import /;
 // In a sentence, a command ends at punctuation or at a conjunction.
 const IN_SENTENCE = /(?<=^|[ (])strandline ([a-z].*?)(?=[,.;](?: |$)|\)| \(| (?:and|or|to|includes) |$)/;
 
-let servedByWriter = true;
+export let servedByWriter = true;
 
 // A limited token cannot ask for the process's role.
 export const setRole = (role) => (servedByWriter = ["up", "writer", "limited"].includes(role));

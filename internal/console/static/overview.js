@@ -26,6 +26,8 @@ export function firstRow(status) {
   return card("No rows yet", note("Append the first row:"), h("pre", { class: "command" }, `echo hello | ${commandLine("append greetings")}`));
 }
 
+const storedSlots = (status) => sum(status.shards, (s) => s.stored_slots ?? 0);
+
 const deadWriters = (status) => (status.volumes ?? []).filter((v) => v.writer_dead);
 
 // The catalog counts a stream once it has an uploaded row. Any other row belongs to some stream.
@@ -48,6 +50,7 @@ function health(status, servers) {
   }
   return h("section", { class: "card verdict good" }, h("h2", {}, lastSeen, "Healthy"),
     note(`${count(status.current.length, "shard")}, ${streamCount(status)}, ${count(status.auditors, "auditor")}.`,
+      storedSlots(status) > 0 && ` Catching up after a database outage, with ${count(storedSlots(status), "uploaded slot")} left to register.`,
       deadWriters(status).length > 0 && [" ", badge(count(deadWriters(status).length, "dead writer"), "bad")],
       status.current.some((chain) => !chain.local) && [" Writers that were not queried are judged by their leases; ", command("status", { needsWriter: true }), " queries them."]));
 }
@@ -101,7 +104,7 @@ function figures(status, ingest, pending) {
   return [
     tile("Ingest rate", rate ? `${number(rate.value, rate.value < 10 ? 1 : 0)} rows/s` : "–",
       rate ? `${scope}, last ${duration(rate.seconds)}` : "Measuring…", ingest.chart("rows/s")),
-    tile("Not yet in the bucket", known ? qualified(count(waiting, "row"), { partial: !all }) : "–",
+    tile(storedSlots(status) ? "Not yet in the catalog" : "Not yet in the bucket", known ? qualified(count(waiting, "row"), { partial: !all }) : "–",
       all ? "All shards" : known ? `Unknown for ${count(current.length - known, "shard")}` : "Shown by a writer's console", known > 0 && pending.chart("rows")),
     tile("Awaiting a rewrite", bytes(dead.bytes),
       dead.objects ? ["Deleted data. ", removalText(status.dead_removal ?? {})] : "No deleted rows await a rewrite"),
@@ -139,6 +142,7 @@ function writerState(status, chain) {
   if (!local && !(Date.parse(chain.lease_end) > Date.parse(status.time))) return ["no writer", "bad"];
   if (!local) return status.silent?.[chain.address] ? ["not responding", "bad"] : ["lease valid, not queried", ""];
   if (local.state !== "serving") return [local.state, "bad"];
+  if (status.outage || status.standby?.missing) return ["waiting for the database", "warn"];
   if (local.last_error || local.stalled) return [local.stalled ? "stalled" : "failing", "bad"];
   return member && member.state !== "serving" ? [member.state, "warn"] : ["serving", "good"];
 }
@@ -186,7 +190,7 @@ export function overview(page, role) {
     const status = await page.api.status({ mayBeIncomplete: true });
     if (status.incomplete) {
       for (const box of [figuresBox, promiseBox, writersBox]) patch(box, []);
-      return [health(status, servers), latencies(status)];
+      return [health(status, servers), !status.outage && latencies(status)];
     }
     ingest.add(ingestBetween(previous, status));
     previous = status;

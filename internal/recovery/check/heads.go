@@ -52,6 +52,9 @@ func (w *walk) tail(ctx context.Context, at place, s standing, info objstore.Inf
 	}
 	if tail.HasRows() && !w.cfg.Settled && w.now.Sub(info.Modified) > registerLimit { // Settled reports every waiting object
 		item := OwedItem{What: "object", ID: info.Key, Bucket: at.store.Name(), Why: "uploaded, but not in the catalog; start its shard's writer, or run an auditor once the lease has ended"}
+		if catchingUp := w.cat.Server().Separate() && w.now.Before(tail.Row.LeaseEnd); catchingUp {
+			item.Why = "uploaded, but not in the catalog yet; after a database outage its shard's writer registers it shortly, so run fsck again, and start that writer if it has stopped"
+		}
 		w.add(func(r *Report) { add(&r.Owed, &r.OwedTotal, w.cfg.MaxFindings, item) })
 	}
 	return tail.Incomplete()

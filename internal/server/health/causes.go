@@ -86,7 +86,7 @@ func (st *Status) databaseFull() bool {
 
 // databaseImpaired reports whether any running process may be unable to record its heartbeats and leases.
 func (st *Status) databaseImpaired() bool {
-	return st.CommitsStalled() || st.databaseFull() || st.lacks(latency.NoConnections) || st.slownessOf(theDatabase).shared
+	return st.Outage != nil || st.CommitsStalled() || st.databaseFull() || st.lacks(latency.NoConnections) || st.slownessOf(theDatabase).shared
 }
 
 // dependencyProblems puts the causes that all processes share before those of a few.
@@ -95,14 +95,14 @@ func (st *Status) dependencyProblems() []Problem {
 	if st.databaseFull() {
 		shared = append(shared, Problem{"The database's disk is full, so writes to the catalog fail.", "Fix this first: free or add disk space for the database. " + keepRunning})
 	}
-	if st.lacks(latency.NoConnections) {
+	if st.lacks(latency.NoConnections) && st.Outage == nil {
 		shared = append(shared, Problem{
 			"The database's connection slots are full, so it refuses new connections.",
 			"Fix this first: raise max_connections, or close other clients' connections. " + keepRunning,
 		})
 	}
 	measured := []dependency{theDatabase, theBucket}
-	if st.CommitsStalled() { // which explains the database's latency
+	if st.CommitsStalled() || st.inOutage() { // which explains the database's latency
 		measured = []dependency{theBucket}
 	}
 	for _, dep := range measured {
@@ -117,7 +117,7 @@ func (st *Status) dependencyProblems() []Problem {
 
 // unlessDependency replaces the advice for work that a dependency may be holding up.
 func (st *Status) unlessDependency(next string) string {
-	if len(st.dependencyProblems()) == 0 {
+	if len(st.dependencyProblems()) == 0 && !st.inOutage() {
 		return next
 	}
 	return "Fix the database or the bucket first, then run: strandline status"

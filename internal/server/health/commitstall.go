@@ -13,6 +13,9 @@ func (st *Status) CommitsStalled() bool { return st.Standby != nil && st.Standby
 // MayBeOwned reports whether a chain's writer has a lease, or has had no way to renew it.
 func (st *Status) MayBeOwned(c *Chain) bool { return st.Time.Before(c.LeaseEnd) || st.CommitsStalled() }
 
+// writesWait is CommitsStalled for any cause that this process has noticed.
+func (st *Status) writesWait() bool { return st.CommitsStalled() || st.Outage != nil }
+
 // adoptWritersStall covers a status whose database role cannot see the writers' sessions.
 func (st *Status) adoptWritersStall() {
 	if st.Standby != nil && st.Standby.Names != "" && st.lacks(latency.NoStandby) {

@@ -51,14 +51,15 @@ func (st *Status) readDatabase(ctx context.Context, n *node.Node) (err error) {
 
 // databaseProblems come first in the verdict, because they cause many of the others.
 func (st *Status) databaseProblems() (out []Problem) {
-	if s := st.Standby; st.CommitsStalled() {
+	out = st.outageProblems()
+	if s := st.Standby; st.CommitsStalled() && st.Outage == nil {
 		what := fmt.Sprintf("No synchronous standby confirms PostgreSQL's commits (synchronous_standby_names = %q), so all writes to the catalog stall", s.Names)
 		if s.Waiting > 0 {
 			what += ", with " + printable.Count(s.Waiting, "commit") + " waiting"
 		}
 		out = append(out, Problem{
 			what + ". Heartbeats, leases, readiness and background jobs are not checked until commits resume.",
-			"Fix this first: " + standby.Advice + ". Then check the status again.",
+			"Fix this first: " + standby.Advice + ". " + WritersInOutage,
 		})
 	}
 	out = append(out, st.dependencyProblems()...)

@@ -27,21 +27,27 @@ type Incomplete struct {
 	CatalogResponds bool `json:"catalog_responds"`
 }
 
-var errOutOfTime = errors.New("the catalog and the bucket could not be read in time")
+var (
+	errOutOfTime  = errors.New("the catalog and the bucket could not be read in time")
+	errNoResponse = errors.New("the database did not respond")
+)
 
 // Interrupt marks the status as incomplete if an unavailable dependency or the deadline of ctx caused err.
 // It returns the error instead if that says more than the status would.
 func (st *Status) Interrupt(ctx context.Context, n *node.Node, err error) error {
-	late := errors.Is(ctx.Err(), context.DeadlineExceeded)
+	late := errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(context.Cause(ctx), context.DeadlineExceeded)
 	unavailable := ctx.Err() == nil && errors.Is(err, catalog.ErrUnavailable)
 	own := DependenciesOf(n)
-	hasFindings := st.reached || st.CommitsStalled() || theDatabase.slowFor(own) || own.CatalogLacks != ""
+	st.separate = own.CatalogSeconds > 0 || n.Catalog != nil && n.Catalog.Server().Separate()
+	hasFindings := st.separate || st.reached || st.CommitsStalled() || theDatabase.slowFor(own) || own.CatalogLacks != ""
 	interrupted := late || unavailable && hasFindings
 	if !interrupted || errors.Is(err, catalog.ErrRolledBack) {
 		return st.Standby.explain(err)
 	}
 	responds := st.reached || n.Database().Responds() && theDatabase.slowFor(own)
-	if !responds {
+	if !responds && st.separate {
+		err = errNoResponse
+	} else if !responds {
 		err = fmt.Errorf("the database did not respond: %w", err)
 	} else if late {
 		err = errOutOfTime
@@ -51,7 +57,7 @@ func (st *Status) Interrupt(ctx context.Context, n *node.Node, err error) error 
 }
 
 func (st *Status) incompleteProblems() []Problem {
-	if st.Incomplete == nil {
+	if st.Incomplete == nil || st.inOutage() {
 		return nil
 	}
 	next := "Check again once the database and the bucket respond promptly."

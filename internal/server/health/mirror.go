@@ -109,9 +109,10 @@ func (st *Status) mirrorProblems() (out []Problem) {
 	for _, s := range st.Mirror.Shards {
 		view := views[segment.Chain{Epoch: s.Epoch, Shard: s.Shard}]
 		serving := view != nil && view.State == localtier.StateServing
+		uploaded := serving && view.StoredSlots > 0
 		if age := st.Time.Sub(s.Oldest); s.Damage != "" && !serving {
 			halted, cause = append(halted, s.Shard), s.Damage
-		} else if age > mirrorOverdue && !st.CommitsStalled() {
+		} else if age > mirrorOverdue && !st.writesWait() && !uploaded {
 			overdue, oldest = append(overdue, s.Shard), max(oldest, age)
 		}
 	}

@@ -221,6 +221,9 @@ func (r *reading) unpublished(ctx context.Context) (err error) {
 	slots, err := r.node.Witness.Unregistered(ctx)
 	for _, s := range slots {
 		r.Unregistered = append(r.Unregistered, s.Key)
+		if s.Temporary {
+			r.registering = append(r.registering, s)
+		}
 	}
 	return err
 }

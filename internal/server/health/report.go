@@ -48,6 +48,7 @@ type Activity struct {
 type Process struct {
 	Address func() string
 	Shards  func() []localtier.ShardStatus
+	Outage  func() *localtier.Outage
 	Entry   func() KafkaEntry
 	// Left finds unpublished rows on its disk of shards that it does not serve.
 	Left func(context.Context) ([]node.LeftShard, error)
@@ -75,15 +76,16 @@ func (p Process) Report(ctx context.Context, st *Status, notReady error) (_ *Rep
 		out.Audit, out.Activity = p.Audit()
 	}
 	st.mergeStalls(out.Audit)
-	if st.CommitsStalled() {
+	if st.writesWait() {
 		st.dropStallEffects()
 	}
+	st.dropCatchUp()
 	st.clearRunningWriters()
 	out.Problems = append([]Problem{}, st.problems()...)
 	shared := len(out.Problems)
 	out.Problems = append(out.Problems, st.quarantineProblems()...)
 	add := func(what, next string) { out.Problems = append(out.Problems, Problem{what, next}) }
-	if notReady != nil && !st.CommitsStalled() {
+	if notReady != nil && !st.CommitsStalled() && !st.Outage.Explains(notReady) {
 		add("This server is not ready: "+notReady.Error(), checkReadiness)
 	}
 	if p.RewritingHeld != nil {

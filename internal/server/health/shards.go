@@ -20,6 +20,7 @@ type Shard struct {
 	NextSeq         segment.Seq     `json:"next_seq"`
 	Unpublished     int             `json:"unpublished_segments"`
 	UnpublishedB    int64           `json:"unpublished_bytes"`
+	StoredSlots     int             `json:"stored_slots,omitempty"`
 	Hydrated        int             `json:"hydrated"`
 	HydrateTotal    int             `json:"hydrate_total"`
 	Consumers       []Consumer      `json:"consumers"`
@@ -73,7 +74,7 @@ func ShardsOf(list []localtier.ShardStatus) []Shard {
 	for _, st := range list {
 		s := Shard{
 			Epoch: st.Chain.Epoch, Shard: st.Chain.Shard, State: st.State, Term: st.Term, NextSeq: st.NextSeq, DefaultAck: st.DefaultAck,
-			Unpublished: st.UnpublishedSegments, UnpublishedB: st.UnpublishedBytes,
+			Unpublished: st.UnpublishedSegments, UnpublishedB: st.UnpublishedBytes, StoredSlots: st.StoredSlots,
 			Hydrated: st.Hydrated, HydrateTotal: st.HydrateTotal, LastError: st.LastError, Stalled: st.Stalled, Blocked: st.Blocked, RefWarning: st.RefWarning, ProducerWarning: st.ProducerWarning, Dir: st.Dir, Consumers: []Consumer{}, Log: logOf(st.Log),
 		}
 		for _, c := range st.Consumers {

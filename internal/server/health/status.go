@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/internal/recovery/lostcommits"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/internal/recovery/stranded"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
 	"github.com/strandline/strandline/segment"
@@ -58,6 +59,8 @@ type Status struct {
 	CatalogFailover lostcommits.Failover `json:"catalog_failover,omitempty"`
 	// LostCommits is the evidence of a loss that no operator has dismissed, or nil.
 	LostCommits *lostcommits.Evidence `json:"lost_commits,omitempty"`
+	// Outage is nil unless the process is a writer whose database is unavailable.
+	Outage *Outage `json:"outage,omitempty"`
 	// Standby is nil unless the catalog is a PostgreSQL primary.
 	Standby *Standby `json:"standby,omitempty"`
 	// Dependencies are the measurements of the writers and of this process, sorted by address.
@@ -111,10 +114,12 @@ type Status struct {
 	alive        map[string]Liveness // by address
 	absent       map[string]string   // by address, the runs of automatic writers that left the members without a clean stop
 	fromServer   bool
-	reached      bool            // a read of the catalog has succeeded
-	needToken    []string        // addresses in Silent
-	staticShards []segment.Shard // leased to writers that are not automatic
-	takenShards  []segment.Shard // leased to forced deletes
+	separate     bool                         // the catalog is a database server; set if the status is incomplete
+	registering  []*witness.UnregisteredError // those of Unregistered whose owners may be catching up
+	reached      bool                         // a read of the catalog has succeeded
+	needToken    []string                     // addresses in Silent
+	staticShards []segment.Shard              // leased to writers that are not automatic
+	takenShards  []segment.Shard              // leased to forced deletes
 	layout       acklevel.Layout
 	chosen       acklevel.Choices
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/catalog/retries"
 	"github.com/strandline/strandline/internal/recovery/lostrows"
 	"github.com/strandline/strandline/internal/recovery/stranded"
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
 )
@@ -123,6 +124,9 @@ func (st *Report) streamsText() string {
 }
 
 func (st *Status) uploadText() string {
+	if n := st.storedSlots(); n > 0 {
+		return "catching up after a database outage, with " + printable.Count(n, "uploaded slot") + " left to register"
+	}
 	pending, known := st.RowsToUpload()
 	if !known {
 		return "upload progress unknown"
@@ -204,6 +208,13 @@ func (st *Status) recoveryProblems() (out []Problem) {
 		})
 	}
 	for _, key := range st.Unregistered {
+		if slices.ContainsFunc(st.registering, func(s *witness.UnregisteredError) bool { return s.Key == key }) {
+			out = append(out, Problem{
+				fmt.Sprintf("The uploaded segment %s is not in the catalog yet, so reads of its rows wait.", key),
+				st.unlessDependency("After a database outage, its shard's writer registers it shortly. If that writer has stopped, start it."),
+			})
+			continue
+		}
 		out = append(out, Problem{
 			fmt.Sprintf("The uploaded segment %s is not in the catalog, so reads of its rows fail.", key),
 			st.unlessDependency("Start its shard's writer, or run an auditor once the lease has ended."),
@@ -268,7 +279,7 @@ func (st *Status) shardProblems() (out []Problem) {
 			continue // the writer closes the shard by itself, and then reports any rows to salvage
 		}
 		waitsForCatalog := s.State == localtier.StateServing || s.State == localtier.StateLeaseLost
-		if waitsForCatalog && st.CommitsStalled() {
+		if waitsForCatalog && st.writesWait() {
 			continue
 		}
 		shards[s.State] = append(shards[s.State], s.Shard)
@@ -292,7 +303,7 @@ func (st *Status) shardProblems() (out []Problem) {
 }
 
 func (st *Status) auditorProblems() (out []Problem) {
-	if st.CommitsStalled() {
+	if st.writesWait() {
 		return nil
 	}
 	if st.Auditors == 0 && st.Incomplete == nil && !st.databaseImpaired() {

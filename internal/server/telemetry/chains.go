@@ -17,6 +17,8 @@ const (
 	// chainsPatience is how long a scrape waits for it; the answer may come later.
 	chainsPatience = 500 * time.Millisecond
 	chainsTimeout  = 10 * time.Second
+	// scrapePatience bounds the sum of a scrape's waits for a catalog that hangs.
+	scrapePatience = time.Second
 )
 
 // chainsLook remembers the chains as the catalog had them.

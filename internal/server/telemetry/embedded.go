@@ -58,6 +58,7 @@ func (m embeddedMeter) WatchWriter(w stack.Writing) {
 	src.AddAuditor(m.node.Catalog, w.Auditor)
 	src.RewritingHeld = w.Room.Held
 	src.Writer = func() Shards { return w.Writer() }
+	src.Outage = func() *localtier.Outage { return w.Writer().Outage() }
 	src.Disk = &Disk{Dir: m.node.Dir, MinFree: localtier.DefaultMinFreeDisk, QuarantineMax: localtier.DefaultQuarantineMax}
 	src.Ready = func() error {
 		return broker.CheckedWriter{Writer: w.Writer(), Node: m.node, MinFreeDisk: src.Disk.MinFree}.Ready()

@@ -147,6 +147,8 @@ func (p *Provider) observe(ctx context.Context, o metric.Observer) error {
 	if src.Lag != nil {
 		observeLag(s, src.Lag())
 	}
+	ctx, cancel := context.WithTimeout(ctx, scrapePatience)
+	defer cancel()
 	p.observeChains(ctx, s, src)
 	p.observeStranded(ctx, s, src)
 	p.observeLostCommits(ctx, s, src)

@@ -172,6 +172,9 @@ func everything(t *testing.T, now time.Time) Sources {
 				{Consumer: lag.Consumer{Kind: lag.Group, Name: "unknown", Source: "t"}, LagTotal: streamops.LagTotal{Unknown: 2}},
 			}}
 		},
+		Outage: func() *localtier.Outage {
+			return &localtier.Outage{Since: now.Add(-time.Minute), AppendsContinue: true, Until: now.Add(3 * time.Minute)}
+		},
 		Stale: func() error { return nil }, Mirror: mirrorAt{now: now},
 		Ready: func() error { return nil }, Writer: func() Shards { return shards{status} }, Disk: &Disk{Dir: t.TempDir(), MinFree: 6, QuarantineMax: 8},
 		Auditor: func() auditor.Summary { return sum }, Chains: func(context.Context) ([]catalog.ChainRow, error) { return rows, nil },

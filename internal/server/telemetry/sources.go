@@ -33,6 +33,8 @@ type Sources struct {
 	// Writer of the epoch that is served now; it may return nil.
 	Writer func() Shards
 	Disk   *Disk
+	// Outage is that writer's catalog outage, or nil.
+	Outage func() *localtier.Outage
 	// OTLP is what came in.
 	OTLP func() otlp.Counts
 	// Kafka is the listener's counters.

@@ -12,6 +12,11 @@ func writerTable() []Group {
 	return []Group{
 		{Title: "Write-ahead log", From: from, Metrics: walTable()},
 		{Title: "Owned shards", From: from, Metrics: shardTable()},
+		{Title: "Database outages", From: from, Metrics: []Metric{
+			{Name: "strandline_catalog_outage_seconds", Kind: Gauge, Unit: Seconds, Help: "Duration of this writer's current database outage, or 0."},
+			{Name: "strandline_catalog_outage_appends_left_seconds", Kind: Gauge, Unit: Seconds, Help: "How much longer this writer accepts appends in that outage. 0 if a shard has stopped, or without an outage."},
+			{Name: "strandline_shard_stored_slots", Kind: Gauge, Unit: None, Labels: chainLabels, Help: "Slots that were acknowledged from the bucket during a database outage, and are not in the catalog yet."},
+		}},
 		{Title: "Mirror", From: from, Metrics: []Metric{
 			{Name: "strandline_mirror_enabled", Kind: Gauge, Unit: None, Help: "1 while mirroring is enabled in the catalog, as this writer last saw it."},
 			{Name: "strandline_mirror_acks_total", Kind: Counter, Unit: None, Labels: chainLabels, Help: "Appends with ack=mirrored that needed no early upload."},
@@ -89,8 +94,8 @@ func shardTable() []Metric {
 		{Name: "strandline_shard_term", Kind: Gauge, Unit: None, Labels: chainLabels, Help: "Ownership term. It increases on every restart and takeover."},
 		{Name: "strandline_shard_next_seq", Kind: Gauge, Unit: None, Labels: chainLabels, Help: "Sequence number of the next row."},
 		{Name: "strandline_shard_lease_seconds", Kind: Gauge, Unit: Seconds, Labels: chainLabels, Help: "Time left on the lease. Below 0, appends are rejected unless --ack-after-lease is set."},
-		{Name: "strandline_shard_unpublished_bytes", Kind: Gauge, Unit: Bytes, Labels: chainLabels, Help: "Bytes stored only on this writer's disk."},
-		{Name: "strandline_shard_unpublished_segments", Kind: Gauge, Unit: None, Labels: chainLabels, Help: "Segments stored only on this writer's disk."},
+		{Name: "strandline_shard_unpublished_bytes", Kind: Gauge, Unit: Bytes, Labels: chainLabels, Help: "Bytes on this writer's disk that the catalog has not registered."},
+		{Name: "strandline_shard_unpublished_segments", Kind: Gauge, Unit: None, Labels: chainLabels, Help: "Segments on this writer's disk that the catalog has not registered."},
 		{Name: "strandline_shard_last_absorbed_timestamp_seconds", Kind: Gauge, Unit: Seconds, Labels: chainLabels, Help: "When this writer last registered a slot in the catalog; 0 if none since startup."},
 		{Name: "strandline_shard_hydrate_slots", Kind: Gauge, Unit: None, Labels: chainAnd("state"), Help: "Slots downloaded to the local disk (done) and to be downloaded (wanted)."},
 		{Name: "strandline_shard_producer_window_seconds", Kind: Gauge, Unit: Seconds, Labels: chainLabels, Help: "Age up to which the shard recognises every retry. Below 300, older retries may be stored twice."},

@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -37,6 +38,7 @@ func (src *Sources) observeWriter(s sink, now time.Time) {
 		observeShard(s, &st, now)
 	}
 	src.observeDisk(s)
+	src.observeOutage(s, now)
 	if src.Kafka != nil {
 		observeKafka(s, src.Kafka())
 	}
@@ -57,6 +59,28 @@ func (src *Sources) observeWriter(s sink, now time.Time) {
 	s.put("strandline_otlp_records_total", float64(c.Records), "taken")
 	s.put("strandline_otlp_records_total", float64(c.Rejected), "rejected")
 	s.put("strandline_otlp_deduplicated_records_total", float64(c.Deduplicated))
+}
+
+func (src *Sources) observeOutage(s sink, now time.Time) {
+	if src.Outage == nil {
+		return
+	}
+	var lasted, left float64
+	if o := src.Outage(); o != nil {
+		lasted, left = age(now, o.Since), appendSecondsLeft(o, now)
+	}
+	s.put("strandline_catalog_outage_seconds", lasted)
+	s.put("strandline_catalog_outage_appends_left_seconds", left)
+}
+
+func appendSecondsLeft(o *localtier.Outage, now time.Time) float64 {
+	if !o.AppendsContinue {
+		return 0
+	}
+	if o.Until.IsZero() {
+		return math.Inf(1)
+	}
+	return max(o.Until.Sub(now).Seconds(), 0)
 }
 
 func observeAssignment(s sink, a localtier.Assignment) {
@@ -124,6 +148,7 @@ func observeShard(s sink, st *localtier.ShardStatus, now time.Time) {
 		{"strandline_shard_lease_seconds", st.LeaseEnd.Sub(now).Seconds()},
 		{"strandline_shard_unpublished_bytes", float64(st.UnpublishedBytes)},
 		{"strandline_shard_unpublished_segments", float64(st.UnpublishedSegments)},
+		{"strandline_shard_stored_slots", float64(st.StoredSlots)},
 		{"strandline_shard_last_absorbed_timestamp_seconds", stamp(st.LastAbsorbed)},
 		{"strandline_shard_owed_copies", float64(st.Owed)},
 		{"strandline_shard_producer_window_seconds", st.ProducerWindow.Seconds()},
