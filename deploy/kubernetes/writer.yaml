@@ -4,7 +4,7 @@ kind: PodDisruptionBudget
 metadata:
   name: strandline-writer
 spec:
-  unhealthyPodEvictionPolicy: IfHealthyBudget # a catalog outage makes every writer unready, and a drain must then wait
+  unhealthyPodEvictionPolicy: IfHealthyBudget # a long catalog outage makes every writer unready, and a drain must then wait
   maxUnavailable: 1
   selector:
     matchLabels: {app.kubernetes.io/name: strandline, app.kubernetes.io/component: writer}

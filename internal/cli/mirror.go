@@ -19,7 +19,7 @@ import (
 const (
 	enableEffects = `Enabling the mirror has these effects:
   - Writers without --ack acknowledge rows once they are also in PostgreSQL, encrypted.
-    While PostgreSQL is unreachable, those appends wait.
+    While PostgreSQL is unreachable, those appends wait for the bucket instead, from format level 0.8.0.
   - Mirrored rows survive a database failover only with a synchronous standby.
 `
 	disableEffects = `Disabling the mirror has these effects:

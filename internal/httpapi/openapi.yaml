@@ -1778,6 +1778,7 @@ components:
             properties:
               status: {type: string}
               holds: {type: array, items: {type: string}}
+              outage: {$ref: "#/components/schemas/Outage"}
     done:
       description: Success.
       headers: {X-Request-Id: {$ref: "#/components/headers/requestId"}}
@@ -2383,6 +2384,20 @@ components:
       properties:
         seq: {$ref: "#/components/schemas/Seq"}
         token: {$ref: "#/components/schemas/Token"}
+    Outage:
+      description: Present in a writer's response to /readyz while its database is unavailable.
+      type: object
+      required: [since, cause, appends_continue, stored_slots, what, next]
+      additionalProperties: false
+      properties:
+        since: {type: string, format: date-time}
+        cause: {type: string, enum: [unreachable, no-response, connections, standby]}
+        appends_continue: {type: boolean}
+        appends_until: {type: string, format: date-time}
+        limit: {type: string, enum: [lease, unpublished-bytes, format-level, uploads, not-ready]}
+        stored_slots: {type: integer, description: Uploaded segments that the catalog does not have yet.}
+        what: {type: string}
+        next: {type: string}
     Problem:
       type: object
       required: [status, code, title, request_id]
@@ -2481,6 +2496,7 @@ components:
             path: {type: string}
             index: {type: integer, description: Counts from 0.}
             reason: {type: string}
+        outage: {$ref: "#/components/schemas/Outage"}
         not_applied:
           description: The request had no effect, because it never reached the shard's owner (lease-lost), exceeded its token's limits (rate-limited), or was held back behind unacknowledged appends (ack-overdue).
           type: boolean

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -56,6 +58,11 @@ func OutageOf(o *localtier.Outage, lacks latency.Shortage, notReady error) *Outa
 		out.AppendsContinue, out.AppendsUntil, out.Limit = false, time.Time{}, limitNotReady
 	}
 	out.describe()
+	_, isNetwork := errors.AsType[*net.OpError](o.Err)
+	if out.Cause == CauseUnreachable && !isNetwork { // such as a refused login, whose error has its own advice
+		latest, _, _ := strings.Cut(o.Err.Error(), "\n")
+		out.Next += " The latest error: " + latest
+	}
 	return out
 }
 

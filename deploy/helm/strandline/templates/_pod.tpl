@@ -141,7 +141,7 @@ spec:
       {{- /* A writer listens only once it has recovered its log. */}}
       startupProbe: {httpGet: {path: /healthz, port: http, scheme: HTTPS}, periodSeconds: 5, failureThreshold: {{ $writer | ternary 120 60 }}}
       {{- if $entry.portNames }}
-      {{- /* A reshard or a database outage makes all writers unready together, so they must return to the entry's Service promptly. */}}
+      {{- /* A reshard or a long database outage makes all writers unready together, so they must return to the entry's Service promptly. */}}
       readinessProbe: {httpGet: {path: /readyz, port: http, scheme: HTTPS}, periodSeconds: 1, timeoutSeconds: 1, failureThreshold: 15}
       {{- else }}
       readinessProbe: {httpGet: {path: /readyz, port: http, scheme: HTTPS}, periodSeconds: 5, timeoutSeconds: 5}
@@ -253,7 +253,7 @@ metadata:
   name: strandline-{{ . }}
 spec:
   {{- if eq . "writer" }}
-  unhealthyPodEvictionPolicy: IfHealthyBudget # a catalog outage makes every writer unready, and a drain must then wait
+  unhealthyPodEvictionPolicy: IfHealthyBudget # a long catalog outage makes every writer unready, and a drain must then wait
   {{- else }}
   unhealthyPodEvictionPolicy: AlwaysAllow # an unready pod does not block a drain
   {{- end }}
