@@ -16,6 +16,8 @@ const (
 	outageAfter = 3 * time.Second
 	// storeOverdue is how long a segment may wait for the storer while appends still count as continuing.
 	storeOverdue = 5 * time.Second
+	// lateFailure is how long after an outage the calls that began during it may still fail.
+	lateFailure = 15 * time.Second
 )
 
 // OutageLimit is what ends appends during a catalog outage.
@@ -237,5 +239,5 @@ func (s *shardLog) waitsOnlyForCatalog() bool {
 
 // isOver reports whether a failure belongs to an outage that has ended, although its operation is yet to be retried.
 func (c *catalogContact) isOver(err error, at time.Time) bool {
-	return errors.Is(err, catalog.ErrUnavailable) && c.returnedAfter(at)
+	return errors.Is(err, catalog.ErrUnavailable) && c.returnedAfter(at.Add(-lateFailure))
 }

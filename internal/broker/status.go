@@ -166,6 +166,9 @@ func (s *Session) Status(ctx context.Context, q StatusQuery) (*health.Report, er
 		return nil, err
 	}
 	st.AddLiveness(measured, alive)
+	if s.opts.Process.Outage != nil && q.inOutage != nil {
+		st.AwaitOutage(ctx, q.inOutage)
+	}
 	st.Outage = s.Outage(notReady)
 	s.addLimited(ctx, st, measured.Address)
 	report, err := s.opts.Process.Report(standby.Unconfirmed(ctx), st, notReady)

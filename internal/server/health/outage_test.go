@@ -63,3 +63,11 @@ func TestCatchUpIsNoProblem(t *testing.T) {
 		}
 	}
 }
+
+func TestJobsAfterAnOutageAreOneProblem(t *testing.T) {
+	failed := "every attempt has failed: " + catalog.ErrUnavailable.Error()
+	st := &Status{Stalls: []Stall{{Duty: "gc", Reason: failed}, {Duty: "sweep", Reason: failed}, {Duty: "settle", Reason: "denied"}}}
+	if got := st.stallProblems(); len(got) != 2 || !strings.Contains(got[1].What, "settle") {
+		t.Errorf("got %+v", got)
+	}
+}

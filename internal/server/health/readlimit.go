@@ -40,3 +40,17 @@ func UntilOutage(ctx context.Context, n *node.Node, inOutage func() bool) (_ con
 		<-watched
 	}
 }
+
+// AwaitOutage waits for a writer to notice an outage that its status has just met, or for ctx to end.
+func (st *Status) AwaitOutage(ctx context.Context, inOutage func() bool) {
+	if !st.databaseSilent() {
+		return
+	}
+	ctx, noticed := context.WithCancel(ctx)
+	defer noticed()
+	wakeup.Poll{Every: outagePoll, AtOnce: true}.Repeat(ctx, func() {
+		if inOutage() {
+			noticed()
+		}
+	})
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -165,13 +166,35 @@ func (st *Status) mergeStalls(own *auditor.Summary) {
 }
 
 func (st *Status) stallProblems() (out []Problem) {
-	for _, s := range st.Stalls {
+	stalls, waiting := splitByCatalog(st.Stalls)
+	if len(waiting) > 0 {
+		out = append(out, Problem{
+			fmt.Sprintf("%d background jobs have not succeeded since the catalog was unavailable: %s", len(waiting), waiting[0].Reason),
+			"After a database outage, they resume by themselves. If this lasts, check the auditor's connection to the catalog.",
+		})
+	}
+	for _, s := range stalls {
 		if namesKeptSlot(s.Reason) && namesKeptSlot(st.Markers[s.Duty].LastError) {
 			continue // auditorProblems reports it
 		}
 		out = append(out, s.problem())
 	}
 	return out
+}
+
+// splitByCatalog separates the jobs that could not use the catalog. A single one may have a fault of its own.
+func splitByCatalog(all []Stall) (others, waiting []Stall) {
+	for _, s := range all {
+		if s.Duty != "" && strings.Contains(s.Reason, catalog.ErrUnavailable.Error()) {
+			waiting = append(waiting, s)
+		} else {
+			others = append(others, s)
+		}
+	}
+	if len(waiting) < 2 {
+		return all, nil
+	}
+	return others, waiting
 }
 
 func (s Stall) problem() Problem {
