@@ -1,6 +1,7 @@
 package localtier
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
@@ -127,5 +128,25 @@ func TestOutageNamesWhatStopsAppends(t *testing.T) {
 		noError(f.T, err)
 		time.Sleep(5 * time.Second)
 		f.expectOutage(w, true, LimitUnpublished)
+	})
+}
+
+func TestOneOutageDoesNotProlongThePauseOfTheNext(t *testing.T) {
+	t.Parallel()
+	withFleet(t, 1, func(f *fleet) {
+		w := f.startForOutage(true)
+		hang := func(v verbs.Verb) {
+			if v.Name == "AbsorbSlot" {
+				time.Sleep(30 * time.Second)
+			}
+		}
+		w.onVerb.Store(&hang)
+		for range 2 {
+			ctx, cancel := context.WithTimeout(f.Context(), 3*time.Second)
+			_, err := w.Append(ctx, "s", []segment.Row{{}}, AckShared)
+			cancel()
+			time.Sleep(time.Minute)
+			noError(f.T, err)
+		}
 	})
 }

@@ -48,9 +48,10 @@ type storer struct {
 	wake    chan struct{} // capacity 1
 
 	// The progress lock guards these.
-	stuckAt     segment.ID    // the publisher is waiting for the catalog until this segment is absorbed
-	absorbs     int           // since a slot was last stored
-	usualAbsorb time.Duration // of the last slot
+	stuckAt     segment.ID // the publisher is waiting for the catalog until this segment is absorbed
+	absorbs     int        // since a slot was last stored
+	lastAbsorb  time.Duration
+	usualAbsorb time.Duration // the shorter of the last two, because one may have waited out an outage
 }
 
 // storingShard is what a storer needs from its shard.
@@ -102,7 +103,7 @@ func (s *storer) noteAbsorbed(took time.Duration) {
 	s.progress.mu.Lock()
 	defer s.progress.mu.Unlock()
 	s.absorbs++
-	s.usualAbsorb = min(took, maxUsualAbsorb)
+	s.usualAbsorb, s.lastAbsorb = min(took, s.lastAbsorb, maxUsualAbsorb), took
 }
 
 // rest stops the storer until the publisher is stuck again. It is only for a shard without stored slots.
