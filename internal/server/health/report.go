@@ -96,7 +96,7 @@ func (p Process) Report(ctx context.Context, st *Status, notReady error) (_ *Rep
 	if len(st.Left) > 0 {
 		add("This disk has unpublished rows of "+printable.Count(len(st.Left), "shard")+" that this writer does not serve.", "Follow the instructions in this writer's log.")
 	}
-	if out.DeletionPaused = pauseReason(out.Audit); out.DeletionPaused != "" {
+	if out.DeletionPaused = pauseReason(out.Audit); out.DeletionPaused != "" && !st.inOutage() {
 		add("Deletion is paused: "+out.DeletionPaused, "Check the auditor's log, then run: strandline doctor")
 	}
 	if p.Address != nil {
