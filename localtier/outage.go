@@ -49,10 +49,11 @@ type Outage struct {
 
 // catalogContact follows a writer's periodic writes to the catalog: heartbeats and lease renewals.
 type catalogContact struct {
-	mu         sync.Mutex
-	since      time.Time // of the first write after the last response; zero if there is none
-	err        error
-	returnedAt time.Time // when a response last ended an outage
+	mu          sync.Mutex
+	since       time.Time // of the first write after the last response; zero if there is none
+	err         error
+	respondedAt time.Time
+	returnedAt  time.Time // when a response last ended an outage
 }
 
 // write makes one of those calls.
@@ -75,7 +76,7 @@ func (c *catalogContact) write(call func() error) error {
 	if !c.since.IsZero() && time.Since(c.since) >= outageAfter {
 		c.returnedAt = time.Now()
 	}
-	c.since, c.err = time.Time{}, nil
+	c.since, c.err, c.respondedAt = time.Time{}, nil, time.Now()
 	return err
 }
 
@@ -97,9 +98,12 @@ func (c *catalogContact) returnedAfter(t time.Time) bool {
 }
 
 // explainsStall reports whether the catalog is unavailable, or has returned too recently for a stall of its own.
-func (c *catalogContact) explainsStall() bool {
-	o := c.waiting()
-	return o != nil && time.Since(o.Since) >= outageAfter || c.returnedAfter(time.Now().Add(-stall.After))
+// A static writer may have made no periodic write since its oldest pending segment was sealed.
+func (c *catalogContact) explainsStall(sealedAt time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	failing := !c.since.IsZero() && time.Since(c.since) >= outageAfter
+	return failing || c.respondedAt.Before(sealedAt) || time.Since(c.returnedAt) < stall.After
 }
 
 // Outage returns nil unless the catalog has been unavailable for a few seconds. It makes no request.
@@ -221,6 +225,16 @@ func (p *progress) absorbedAt() time.Time {
 	return p.lastAbsorbed
 }
 
+// oldestSeal returns when the first segment that is not absorbed was sealed, or the zero time.
+func (p *progress) oldestSeal() time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.sealed) == 0 {
+		return time.Time{}
+	}
+	return p.sealed[0].SealedAt
+}
+
 // unstoredFor returns how long sealed segments have waited without any being stored or absorbed.
 func (p *progress) unstoredFor() time.Duration {
 	p.mu.Lock()
@@ -234,7 +248,7 @@ func (p *progress) unstoredFor() time.Duration {
 
 // waitsOnlyForCatalog reports whether the shard's rows reach the bucket, and an outage explains why they are not absorbed.
 func (s *shardLog) waitsOnlyForCatalog() bool {
-	return s.storer.allowed.Load() && s.progress.unstoredFor() < stall.After/2 && s.limits.contact.explainsStall()
+	return s.storer.allowed.Load() && s.progress.unstoredFor() < stall.After/2 && s.limits.contact.explainsStall(s.progress.oldestSeal())
 }
 
 // isOver reports whether a failure belongs to an outage that has ended, although its operation is yet to be retried.
