@@ -163,7 +163,7 @@ func (a *assigner) confirmUnlessOutage(ctx context.Context, s *shardLog) (*shard
 	if a == nil {
 		return s, nil
 	}
-	worthChecking := !a.trust.covers(s.auto) && !a.trust.outage.Load() && !s.storer.stuck()
+	worthChecking := !a.trust.covers(s.auto) && !a.trust.outage.Load() && !s.storer.stuck() && !s.mirror.Overdue()
 	if worthChecking {
 		brief, cancel := context.WithTimeout(ctx, a.delays().ForCatalog(claimPatience)+a.trust.slack())
 		defer cancel()

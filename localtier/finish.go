@@ -22,7 +22,9 @@ func (s *shardLog) finish(ctx context.Context, seg wal.SealedSegment) error {
 		s.sealer.Uploaded()
 	}
 	s.absorbedThrough(seg)
-	if s.sealer.Window() <= sealing.ShortWindow && s.checkpoints.postpone(seg.End(), time.Now()) {
+	catchingUp := s.progress.isStored(seg.ID + 1)
+	frequent := catchingUp || s.sealer.Window() <= sealing.ShortWindow
+	if frequent && s.checkpoints.postpone(seg.End(), time.Now()) {
 		return nil
 	}
 	// A crash here leaves CHECKPOINT behind the chain row: resume brings it up.

@@ -61,6 +61,7 @@ func (s *shardLog) assemble(o Options) {
 	s.stalls = &stalls{Env: env, shard: s, failing: s.progress.failing, segmentAge: s.cfg.WAL.SegmentAge}
 	s.uploads = &uploadPipeline{queue: &s.progress, budget: &shared.uploads, streams: s.index.streamsIn, build: s.build, turn: make(chan struct{}, 1)}
 	s.storer = &storer{Env: env, shard: s, cfg: &s.cfg, progress: &s.progress, sealer: s.sealer, wake: make(chan struct{}, 1)}
+	s.storer.mirrorOverdue = func() bool { return s.mirror.Overdue() }
 	s.ownSlot = &ownSlot{Env: env, shard: s, progress: &s.progress}
 	s.summaries = &slotSummaries{Env: env, shard: s}
 	s.unfinished = &uploadRecords{env}

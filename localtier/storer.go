@@ -43,6 +43,8 @@ type storer struct {
 	cfg      *Config
 	progress *progress
 	sealer   *sealing.Sealer
+	// mirrorOverdue reports that appends have already waited for the catalog in vain.
+	mirrorOverdue func() bool
 
 	allowed atomic.Bool   // see storeLevel
 	wake    chan struct{} // capacity 1
@@ -83,6 +85,9 @@ func catalogFailed(err error) bool {
 
 func (s *storer) patience() time.Duration {
 	limit := s.Delays().ForCatalog(absorbPatience)
+	if s.mirrorOverdue() {
+		return limit / 10
+	}
 	s.progress.mu.Lock()
 	defer s.progress.mu.Unlock()
 	return limit + 2*s.usualAbsorb

@@ -59,6 +59,9 @@ type Sender struct {
 
 	lastServer atomic.Pointer[lostcommits.Server] // see CurrentServer
 
+	created time.Time
+	sending atomic.Int64 // when the attempt in flight began, as a duration since created; 0 if there is none
+
 	vacuumErr lastError // mirrortable.ErrVacuumBlocked, while that lasts
 	pollErr   lastError // set while the witness's polls cannot reach the bucket
 
@@ -79,7 +82,7 @@ type Sender struct {
 // NewSender returns a Sender, which sends nothing until Run is called.
 func NewSender(o SenderOptions) *Sender {
 	return &Sender{
-		SenderOptions: o, keys: mirrorKeys{opts: o}, wake: make(chan struct{}, 1),
+		SenderOptions: o, keys: mirrorKeys{opts: o}, wake: make(chan struct{}, 1), created: time.Now(),
 		budget: newMirrorBudget(o.Rate, o.MaxDelay), delayed: rate.Sometimes{Interval: mirrorWarnEvery},
 	}
 }
@@ -126,7 +129,9 @@ func (m *Sender) Run(ctx context.Context, all func() []*Mirror) {
 			return
 		}
 		shards := m.due(m.take())
+		m.sending.Store(int64(max(time.Since(m.created), 1)))
 		busy, err := m.send(ctx, shards)
+		m.sending.Store(0)
 		outdated := errors.Is(err, catalog.ErrSessionEnded) || errors.Is(err, catalog.ErrMirrorKeyRetired)
 		delay := time.Duration(0)
 		switch {

@@ -89,6 +89,12 @@ func (m *Mirror) wait(ctx context.Context, end wal.Offset, row segment.Seq, appe
 	}
 }
 
+// Overdue reports whether the writer's commit in flight has taken about as long as appends wait for it.
+func (m *Mirror) Overdue() bool {
+	began := time.Duration(m.sender.sending.Load())
+	return began != 0 && time.Since(m.sender.created)-began > mirrorPatience*9/10+m.Delays().Trips(uploadTrips)
+}
+
 type mirrorState struct {
 	done, stopped, unavailable  bool
 	mirrorChanged, chainChanged <-chan struct{}
