@@ -61,6 +61,7 @@ func TestStoredSlotsSurvive(t *testing.T) {
 				s.perform(late, fate{})
 			}
 			s.loseDisk(owner)
+			time.Sleep(time.Second) // for the outage of loseResponse
 			s.takeOver("w2")
 		},
 		"an outage of the second bucket": func(s *script) {
