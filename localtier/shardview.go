@@ -22,6 +22,12 @@ func (s *shardLog) QueueChanged() <-chan struct{} {
 	return p.changed
 }
 
+func (s *shardLog) StoredSlots() int {
+	s.progress.mu.Lock()
+	defer s.progress.mu.Unlock()
+	return int(s.progress.stored - s.progress.absorbed)
+}
+
 func (s *shardLog) Ending() bool { return s.progress.refusal() != nil }
 
 func (s *shardLog) RereadChain(ctx context.Context) (fatal bool, _ error) {

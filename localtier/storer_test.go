@@ -111,6 +111,17 @@ func TestAppendsContinueWithoutTheCatalog(t *testing.T) {
 	}
 }
 
+func TestALongOutageLeavesFewSlots(t *testing.T) {
+	withOutages(t, func(f *fleet) {
+		a := f.start("a", separately, func(o *Options) { o.Config.LeaseTime = 5 * time.Minute })
+		a.noCatalog.Store(true)
+		f.putFor(a, 3*time.Minute, AckMirrored)
+		if stored := a.Status()[0].StoredSlots; stored > 240 {
+			f.Errorf("%d slots wait for the catalog", stored)
+		}
+	})
+}
+
 func TestNoSlotIsStoredBeforeTheUpgrade(t *testing.T) {
 	withFleet(t, 1, func(f *fleet) {
 		a := f.start("a", separately)

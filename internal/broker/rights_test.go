@@ -134,7 +134,7 @@ func TestEveryOperationDeclaresItsKind(t *testing.T) {
 		"EraseTopicFromEvents", "NewReceipt", "ReferToWriter", "WithReceipt", // for purges
 		"Authorize", "AuthorizeCursor", "AuthorizePrefixCursor", "AuthorizeStream", "Rights", "RightsForLag", "Account", "AdmitRead", "AdmitProduce",
 		"Allow", "AllowIdempotence", "AllowUsers", "Grant", "IsPrincipal", "RequireACL", "RulesChanged",
-		"CheckChainLosses", "Deliver", "DeliverToWriter", "Forwards", "Incomplete", "NoteUnreachable", "Origin", "Outdated", "Owner", "StoppedAtTransaction",
+		"CheckChainLosses", "Deliver", "DeliverToWriter", "Forwards", "Incomplete", "NoteUnreachable", "Origin", "Outdated", "Owner", "RecordedOrigin", "StoppedAtTransaction",
 	}
 	for _, name := range sitetest.OwnMethods[*Session, *epoch]() {
 		if _, declared := operations[name]; !declared && !slices.Contains(helpers, name) {

@@ -93,7 +93,11 @@ func (v *View) ChainEnd(ctx context.Context, c segment.Chain, prefix string) (st
 	if term, next := v.endAtOwner(ctx, c, prefix); term != 0 && term >= row.Term {
 		return published.In(term, max(next, published.Next)), nil
 	}
-	if origin := v.ChainOrigin(ctx, c); origin.Term != 0 || !v.NeedsNoOwner(origin) {
+	origin := v.ChainOrigin(ctx, c)
+	if origin.Unconfirmed != nil {
+		return published, origin.Unconfirmed
+	}
+	if origin.Term != 0 || !v.NeedsNoOwner(origin) {
 		return published, fmt.Errorf("%w: the end of shard %d is unknown, because its writer cannot be asked; retry, or see strandline status", ErrUnpublished, c.Shard)
 	}
 	mirrored, err := v.MirroredEnd(ctx, c)

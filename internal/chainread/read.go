@@ -329,6 +329,9 @@ func (r *Read) pause(ctx context.Context) error {
 
 // incomplete explains why the rows of the latest origin are missing.
 func (r *Read) incomplete(tried Origin, failure error) error {
+	if r.origin.Unconfirmed != nil {
+		return r.origin.Unconfirmed
+	}
 	shard := r.origin.Chain.Shard
 	if r.q.Cursor != nil { // it has no weaker form
 		return fmt.Errorf("%w: the writer of shard %d cannot be asked, so its newest rows may be missing; retry, or see strandline status", ErrUnpublished, shard)
@@ -336,9 +339,6 @@ func (r *Read) incomplete(tried Origin, failure error) error {
 	sameOwnerFailed := failure != nil && !Moved(failure) && r.origin.Owner == tried.Owner
 	if err := r.cannotQuery(r.origin); err != nil && !sameOwnerFailed {
 		return err
-	}
-	if r.origin.Unconfirmed != nil {
-		return r.origin.Unconfirmed
 	}
 	err := &IncompleteError{Shard: shard, why: fmt.Sprintf("its writer at %s could not be asked: %v", tried.Owner, failure)}
 	if sameOwnerFailed {

@@ -22,6 +22,8 @@ type Shard interface {
 	// QueueChanged returns nil if no sealed segment waits for its upload. Otherwise the channel is
 	// closed when that may have changed.
 	QueueChanged() <-chan struct{}
+	// StoredSlots counts the slots that were acknowledged without the catalog, and are not absorbed yet.
+	StoredSlots() int
 	// Roll opens a segment after id, if that is still the newest.
 	Roll(ctx context.Context, id segment.ID) (rolled bool, err error)
 	// LowOnDisk reports whether appends will soon be refused for lack of space.
@@ -224,7 +226,7 @@ func (s *Sealer) untilSeal(now, last time.Time, need demand, bursts burstWait) t
 	}
 	// A blocked producer sends a fixed amount per upload, so its buffered records would expire.
 	if !bursts.blocked && need != hurriedAndLarge {
-		wait = max(wait, s.refs.Interval(now)-now.Sub(last))
+		wait = max(wait, max(s.refs.Interval(now), s.outageInterval())-now.Sub(last))
 	}
 	return max(wait, bursts.left)
 }
