@@ -90,6 +90,12 @@ func (c *catalogContact) waiting() *Outage {
 	return &Outage{Since: c.since, Err: c.err}
 }
 
+func (c *catalogContact) lastResponse() time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.respondedAt
+}
+
 // returnedAfter reports whether an outage has ended since a time.
 func (c *catalogContact) returnedAfter(t time.Time) bool {
 	c.mu.Lock()
@@ -112,7 +118,7 @@ func (w *Writer) Outage() *Outage {
 		return nil
 	}
 	held := w.held()
-	o := w.unanswered(held)
+	o := w.missingResponse(held)
 	if o == nil {
 		return nil
 	}
@@ -132,9 +138,9 @@ func (w *Writer) Outage() *Outage {
 	return o
 }
 
-// unanswered returns nil unless the writer is waiting for the catalog. Without mirroring, a static
+// missingResponse returns nil unless the writer is waiting for the catalog. Without mirroring, a static
 // writer sends no heartbeats, so its shards notice an outage first.
-func (w *Writer) unanswered(held []*shardLog) *Outage {
+func (w *Writer) missingResponse(held []*shardLog) *Outage {
 	o := w.limits.contact.waiting()
 	if w.auto != nil {
 		return o

@@ -22,7 +22,10 @@ func (s *shardLog) status() ShardStatus {
 	stopped, last := p.stopped, p.lastErr
 	out.Position, out.LastErrorAt, out.LastAbsorbed = p.row.AbsorbedEnd, p.lastErrAt, p.lastAbsorbed
 	out.Row = p.row
-	out.StoredSlots, out.OutlastsOutage = int(p.stored-p.absorbed), s.storer.allowed.Load()
+	out.OutlastsOutage = s.storer.allowed.Load()
+	if stopped == nil { // otherwise the next owner absorbs them
+		out.StoredSlots = int(p.stored - p.absorbed)
+	}
 	out.MirrorAcks, out.MirrorFallbacks, out.MirrorBytes = s.mirror.CountsLocked()
 	if len(p.sealed) > 0 {
 		out.UnabsorbedSince = p.sealed[0].SealedAt

@@ -122,7 +122,7 @@ func (s *storer) rest() {
 func (s *storer) stuck() bool {
 	s.progress.mu.Lock()
 	defer s.progress.mu.Unlock()
-	return s.stuckAt > s.progress.absorbed
+	return s.progress.stopped == nil && s.stuckAt > s.progress.absorbed
 }
 
 func (s *storer) run(ctx context.Context) {

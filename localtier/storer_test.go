@@ -279,6 +279,21 @@ func TestACopiedDiskServesNothingBeforeItsOwnSlot(t *testing.T) {
 	})
 }
 
+func TestAFencedShardIsNoOutage(t *testing.T) {
+	withOutages(t, func(f *fleet) {
+		static := func(o *Options) { o.Auto, o.Steal = false, true }
+		a := f.start("a", separately, static)
+		a.noCatalog.Store(true)
+		f.putFor(a, 5*time.Second, AckShared)
+		f.start("b", separately, static)
+		a.noCatalog.Store(false)
+		time.Sleep(30 * time.Second)
+		if st := a.Status()[0]; st.State != StateFenced || st.StoredSlots > 0 || a.Outage() != nil || a.Topics().InOutage() {
+			f.Errorf("got the outage %+v and the status %+v", a.Outage(), st)
+		}
+	})
+}
+
 func TestStoredSlotsSurviveTheirWriter(t *testing.T) {
 	for _, next := range []string{"a", "b"} {
 		t.Run("next owner "+next, func(t *testing.T) {

@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
+	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/kafka/stored/partitions"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/segment"
@@ -83,11 +85,13 @@ func (l topicLog) Loaded(stream string) bool {
 
 func (l topicLog) InOutage() bool { return slices.ContainsFunc(l.w.held(), (*shardLog).inOutage) }
 
-// inOutage reports whether the shard appends without the catalog. An automatic writer that has lost it also
+func (l topicLog) CatalogRespondedAt() time.Time { return l.w.limits.contact.lastResponse() }
+
+// inOutage reports whether the shard appends without the catalog. A writer that has lost it also
 // misses its heartbeats, so one slow absorb does not count.
 func (s *shardLog) inOutage() bool {
 	if s.auto == nil {
-		return s.storer.stuck()
+		return s.storer.stuck() && time.Since(s.limits.contact.lastResponse()) > 2*assign.Heartbeat
 	}
 	trust := s.auto.trust
 	return trust.outage.Load() || !trust.good() && s.storer.stuck()

@@ -28,7 +28,9 @@ func (e *epoch) redirectAppend(ctx context.Context, stream string) error {
 		}
 		e.peers.noteFailedLookup()
 	}
-	e.peers.startLookup(ctx, lookupTime) // notices the catalog's return
+	if time.Since(table.read) >= holdPoll {
+		e.peers.startLookup(ctx, lookupTime) // notices the catalog's return
+	}
 	return &localtier.NotOwnerError{Stream: stream, Shard: c.Shard, Owner: table.addresses[c]}
 }
 

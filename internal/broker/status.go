@@ -38,7 +38,7 @@ func (n nodeInspector) Status(ctx context.Context, q StatusQuery) (*health.Statu
 	ctx = standby.Unconfirmed(ctx)
 	reading, cancel := q.until(ctx, readDeadline(ctx))
 	defer cancel()
-	if q.inOutage != nil {
+	if q.inOutage != nil && (q.Partial || q.inOutage()) { // a complete status waits for a database that is only slow
 		var stop func()
 		reading, stop = health.UntilOutage(reading, n.Node, q.inOutage)
 		defer stop()
@@ -166,7 +166,7 @@ func (s *Session) Status(ctx context.Context, q StatusQuery) (*health.Report, er
 		return nil, err
 	}
 	st.AddLiveness(measured, alive)
-	if s.opts.Process.Outage != nil && q.inOutage != nil {
+	if s.opts.Process.Outage != nil && q.inOutage != nil && q.Partial { // only then is the wait limited
 		st.AwaitOutage(ctx, q.inOutage)
 	}
 	st.Outage = s.Outage(notReady)

@@ -28,7 +28,7 @@ func (a *diagnoseCommands) readyCommand() *cobra.Command {
 		Use:   "ready",
 		Short: "Check whether a server is ready",
 		Long: "Queries /readyz and exits 0 if the server is ready or 5 if it is not. Use it as a container health check.\n\n" +
-			"A writer is not ready if its disk is full or a shard is fenced or halted. During a database outage, it stays ready until a lease ends, and says how long that is. An auditor or reader is not ready if it has " +
+			"A writer is not ready if its disk is full or a shard is fenced or halted. During a database outage, it stays ready until a lease ends, and reports the time left. An auditor or reader is not ready if it has " +
 			"not reached the catalog and bucket recently.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.ready(cmd.Context(), r) },

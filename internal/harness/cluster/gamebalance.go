@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -56,18 +57,20 @@ func (s *strandlinePlatform) checkAssignment() error {
 	if len(v.Members) != len(s.brokers) {
 		return fmt.Errorf("%d writers have a recent heartbeat, not %d", len(v.Members), len(s.brokers))
 	}
-	v.Weights = gameWeights(latest.Shards)
+	v.Weights = gameWeights(latest.Shards, s.otherTopics)
 	if !slices.ContainsFunc(v.Members, func(m assign.Member) bool { return m.Weights == v.Weights.Digest() }) {
 		return fmt.Errorf("no writer counts %v partitions in the shards", v.Weights)
 	}
 	return checkNoMovePlanned(v)
 }
 
-// gameWeights counts the partitions of the application's topics in each shard.
-func gameWeights(shards uint32) assign.Weights {
+// gameWeights counts the partitions of the application's topics, and of some others, in each shard.
+func gameWeights(shards uint32, others map[string]int32) assign.Weights {
+	partitions := map[string]int32{"input": gamePartitions, "output": gamePartitions}
+	maps.Copy(partitions, others)
 	weights := make(assign.Weights, shards)
-	for _, name := range []string{"input", "output"} {
-		for p := range int32(gamePartitions) {
+	for name, count := range partitions {
+		for p := range count {
 			weights[segment.ShardOf(topic.DefaultPrefix.Stream(name, p), shards)]++
 		}
 	}

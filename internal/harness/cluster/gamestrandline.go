@@ -37,6 +37,8 @@ type strandlinePlatform struct {
 	logRead       map[string]int64 // bytes, by file
 	lastTerms     map[segment.Chain]catalog.TermRow
 	knownProblems map[string]bool
+
+	otherTopics map[string]int32 // the partitions of topics that the application does not use
 }
 
 func (g *gameDay) startStrandline() {

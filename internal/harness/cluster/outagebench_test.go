@@ -129,6 +129,7 @@ func (g *gameDay) exportWithSDK() string {
 // produceKeyed writes to every partition of a new topic, and then continues with random keys.
 func (g *gameDay) produceKeyed(partitions int) {
 	g.ok(g.cli("topics create %s --partitions %d", keyedTopic, partitions))
+	g.ours.otherTopics = map[string]int32{keyedTopic: int32(partitions)}
 	c, err := kgo.NewClient(kgo.SeedBrokers(g.brokers[0].kafkaAddress), kgo.WithContext(g.ctx), kgo.DefaultProduceTopic(keyedTopic), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	g.must(err)
 	g.following.Go(func() { <-g.ctx.Done(); c.Close() })

@@ -28,7 +28,12 @@ func (s *Service) hasOutages() bool { return s.broker.Catalog().Server().Separat
 // InOutage reports whether the database has stopped responding to this writer. It makes no request.
 func (s *Service) InOutage() bool {
 	log := s.broker.TopicLog()
-	return s.pollStalled.Load() || log != nil && log.InOutage()
+	stalledAt := s.pollStalledAt.Load()
+	if log == nil {
+		return stalledAt != nil
+	}
+	// One slow query or dead connection is no outage while heartbeats succeed.
+	return stalledAt != nil && log.CatalogRespondedAt().Before(*stalledAt) || log.InOutage()
 }
 
 // unlessOutage returns the context for a step that needs the catalog; see topic.UntilOutage.
@@ -50,7 +55,7 @@ func withoutWaiting[T any](ctx context.Context, s *Service, step func(context.Co
 	return result, err
 }
 
-// watchPoll runs the query of a poll. An outage that it notices lasts until one succeeds.
+// watchPoll runs the query of a poll. An outage that it notices lasts until a poll or a heartbeat succeeds.
 func (s *Service) watchPoll(ctx context.Context, query func(context.Context) error) error {
 	if !s.hasOutages() {
 		return query(ctx)
@@ -58,11 +63,11 @@ func (s *Service) watchPoll(ctx context.Context, query func(context.Context) err
 	delays := s.broker.Delays()
 	ctx, cancel := context.WithTimeout(ctx, delays.ForCatalog(catalogPatience)) // its connection may stay dead
 	defer cancel()
-	slow := time.AfterFunc(delays.ForCatalog(slowPoll), func() { s.pollStalled.Store(true) })
+	slow := time.AfterFunc(delays.ForCatalog(slowPoll), func() { s.pollStalledAt.Store(new(time.Now())) })
 	err := query(ctx)
 	slow.Stop()
 	if err == nil {
-		s.pollStalled.Store(false)
+		s.pollStalledAt.Store(nil)
 	}
 	return err
 }

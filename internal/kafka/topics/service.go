@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/semaphore"
 
@@ -34,9 +35,9 @@ type Service struct {
 	lone     loneLookups
 	recheck  recheck
 
-	announced   atomic.Pointer[topic.Announcements] // as of the last poll or lookup; see lastLeaders
-	pollStalled atomic.Bool                         // see watchPoll
-	closings    atomic.Uint64                       // counts closed partitions
+	announced     atomic.Pointer[topic.Announcements] // as of the last poll or lookup; see lastLeaders
+	pollStalledAt atomic.Pointer[time.Time]           // see watchPoll
+	closings      atomic.Uint64                       // counts closed partitions
 
 	traffic trafficMeter
 	sampled atomic.Pointer[sizeSample] // nil unless the last sample succeeded

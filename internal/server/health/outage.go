@@ -18,7 +18,7 @@ import (
 )
 
 // WritersInOutage is for a process that knows no writer's state.
-const WritersInOutage = "Running writers keep accepting appends until their leases end, if the deployment has format level 0.8.0; to ask one for how long, run: strandline status --server URL"
+const WritersInOutage = "Running writers keep accepting appends until their leases end, if the deployment has format level 0.8.0; to see how long, run: strandline status --server URL"
 
 // OutageCause is why the database is unavailable.
 type OutageCause string
@@ -43,6 +43,8 @@ type Outage struct {
 	Limit           localtier.OutageLimit `json:"limit,omitempty"`
 	StoredSlots     int                   `json:"stored_slots"`
 	Problem
+
+	latestError string // can name the database's host and user, so /readyz omits it
 }
 
 // OutageOf describes a writer's outage, if it has one. notReady is its readiness error, or nil.
@@ -60,8 +62,7 @@ func OutageOf(o *localtier.Outage, lacks latency.Shortage, notReady error) *Outa
 	out.describe()
 	_, isNetwork := errors.AsType[*net.OpError](o.Err)
 	if out.Cause == CauseUnreachable && !isNetwork { // such as a refused login, whose error has its own advice
-		latest, _, _ := strings.Cut(o.Err.Error(), "\n")
-		out.Next += " The latest error: " + latest
+		out.latestError, _, _ = strings.Cut(o.Err.Error(), "\n")
 	}
 	return out
 }
@@ -115,14 +116,14 @@ func (o *Outage) appendsText() string {
 	case localtier.LimitUnpublished:
 		return "This writer rejects appends to a shard that has reached its limit of unpublished bytes."
 	case localtier.LimitFormatLevel:
-		return "Appends other than ack=local wait, because the deployment has not had strandline upgrade."
+		return "Appends other than ack=local wait, because the deployment needs format level 0.8.0; run strandline upgrade once the database is back."
 	case localtier.LimitUploads:
 		return "Appends wait, because this writer's uploads fail too, or another writer is taking its shards."
 	}
 	return "This writer is not ready for appends."
 }
 
-// Explains reports whether a readiness error says no more than the outage does. o may be nil.
+// Explains reports whether a readiness error reports only the outage. o may be nil.
 func (o *Outage) Explains(notReady error) bool {
 	if o == nil || o.Limit == limitNotReady {
 		return false
@@ -133,7 +134,11 @@ func (o *Outage) Explains(notReady error) bool {
 // outageProblems replaces the symptoms of an unavailable database with one problem.
 func (st *Status) outageProblems() []Problem {
 	if st.Outage != nil {
-		return []Problem{st.Outage.Problem}
+		p := st.Outage.Problem
+		if st.Outage.latestError != "" {
+			p.Next += " The latest error: " + st.Outage.latestError
+		}
+		return []Problem{p}
 	}
 	if !st.databaseSilent() {
 		return nil

@@ -68,6 +68,9 @@ func (src *Sources) observeOutage(s sink, now time.Time) {
 	var lasted, left float64
 	if o := src.Outage(); o != nil {
 		lasted, left = age(now, o.Since), appendSecondsLeft(o, now)
+		if src.Ready != nil && src.Ready() != nil { // as in /readyz
+			left = 0
+		}
 	}
 	s.put("strandline_catalog_outage_seconds", lasted)
 	s.put("strandline_catalog_outage_appends_left_seconds", left)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"iter"
 	"sync/atomic"
+	"time"
 
 	"github.com/strandline/strandline/internal/base/latency"
 	"github.com/strandline/strandline/internal/kafka/stored/records"
@@ -135,6 +136,8 @@ type Log interface {
 	Acknowledges(shard segment.Shard) bool
 	// InOutage reports whether the writer has found the catalog unavailable, and appends without it. It makes no request.
 	InOutage() bool
+	// CatalogRespondedAt returns when the writer's last heartbeat or lease renewal got a response.
+	CatalogRespondedAt() time.Time
 	// Loaded reports whether End needs no request.
 	Loaded(stream string) bool
 	// AwaitVisible returns the seq after a shard's absorbed, stored and mirrored rows, once they include seq.
