@@ -17,6 +17,7 @@ import (
 	"github.com/strandline/strandline/internal/catalog/verbs"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/internal/harness/memory"
+	"github.com/strandline/strandline/internal/harness/powercut"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/internal/selftest/livecopy"
 	"github.com/strandline/strandline/objstore"
@@ -275,6 +276,26 @@ func TestACopiedDiskServesNothingBeforeItsOwnSlot(t *testing.T) {
 		f.Log(clone.Close(f.Context()))
 		if clean, err := stranded.CleanTerms(f.Context(), f.cat, firstChain); err != nil || len(clean) > 0 {
 			f.Errorf("got the clean terms %v (%v), which would let reads and deletes miss the stored row", clean, err)
+		}
+	})
+}
+
+func TestARestartOnAFullDiskServesReads(t *testing.T) {
+	withOutages(t, func(f *fleet) {
+		disk := powercut.New()
+		onDisk := func(o *Options) { o.Auto, o.Config.WAL.FS = false, disk }
+		a := f.start("a", separately, onDisk)
+		noError(f.T, a.putWithin("s", AckShared))
+		noError(f.T, a.Close(f.Context()))
+		disk.SetFree(0)
+		a = f.start("a", separately, onDisk)
+		if _, next, err := a.LocalShard(f.Context(), 0); err != nil || next != 2 || !a.shard(0).ownSlot.missing() {
+			f.Errorf("got rows before %d and %v, want them served without a slot of the term", next, err)
+		}
+		disk.SetFree(-1)
+		time.Sleep(2 * pressureLook)
+		if row := f.chainRow(); row.LastTerm != row.Term {
+			f.Errorf("the chain has no slot of the term after space was freed: %+v", row)
 		}
 	})
 }

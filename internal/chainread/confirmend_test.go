@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/harness/sitetest"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/localtier"
+	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -94,6 +95,25 @@ func TestStoredRowsDelayNoReadThatEndsBeforeThem(t *testing.T) {
 	withStoredRows(t, []string{"b", "c"}, func(t *testing.T, d *deployment) {
 		if got, err := collect(t, d.command(nil), readStream(broker.Range{To: segment.Pos{Epoch: 1, Seq: 1}})); got != "a" || err != nil {
 			t.Errorf("got %q and %v", got, err)
+		}
+	})
+}
+
+func TestOnlyAPublishedReadDoesWithoutTheProbe(t *testing.T) {
+	withStoredRows(t, nil, func(t *testing.T, d *deployment) {
+		d.append("b")
+		reader, mirrored := d.command(nil), broker.Range{From: segment.Pos{Epoch: 1, Seq: 2}}
+		if got, err := collect(t, reader, readStream(mirrored)); got != "b" || err != nil { // it loads the mirror's key
+			t.Fatalf("got %q and %v", got, err)
+		}
+		d.GetDelay.Store(int64(time.Hour))
+		defer d.GetDelay.Store(0)
+		if got, err := collect(t, reader, readStream(mirrored)); !errors.Is(err, objstore.ErrUnavailable) {
+			t.Errorf("got %q and %v, want the bucket's error", got, err)
+		}
+		mirrored.Published = true
+		if got, err := collect(t, reader, readStream(mirrored)); got != "b" || err != nil {
+			t.Errorf("published: got %q and %v", got, err)
 		}
 	})
 }

@@ -31,7 +31,14 @@ func TestOutageIsOneProblem(t *testing.T) {
 				Shards:       []Shard{{State: localtier.StateServing, LastError: "connection refused"}, {Shard: 1, State: localtier.StateLeaseLost}},
 			}
 			report, err := Process{}.Report(t.Context(), st, notReady)
-			if err != nil || len(report.Problems) != 1 || report.Problems[0] != st.Outage.Problem || st.Outage.Cause != cause {
+			want := st.Outage.Problem
+			if strings.Contains(want.What+want.Next, c.err.Error()) {
+				t.Errorf("%s: /readyz, which needs no token, shows the database's error: %+v", cause, want)
+			}
+			if cause == CauseUnreachable {
+				want.Next += " The latest error: " + c.err.Error()
+			}
+			if err != nil || len(report.Problems) != 1 || report.Problems[0] != want || st.Outage.Cause != cause {
 				t.Errorf("%s: %v, %+v: %s", cause, err, st.Outage, report.Verdict())
 			}
 		}
