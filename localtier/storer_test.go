@@ -196,7 +196,7 @@ func TestAStoringOwnerYieldsToItsSuccessor(t *testing.T) {
 		var slotPuts atomic.Int64
 		b := f.start("b", separately, func(o *Options) {
 			o.Classes[string(segment.ClassStandard)][0] = newStore(f.T, faultstore.Wrap(f.mem, func(c faultstore.Call) (fault faultstore.Fault) {
-				if c.Op == objstore.OpPut && strings.HasPrefix(c.Key, segment.RWPrefix) {
+				if key, err := segment.ParseKey(c.Key); c.Op == objstore.OpPut && err == nil && key.Kind == segment.KeySlot {
 					slotPuts.Add(1)
 					fault.Before = func() { time.Sleep(time.Second) }
 				}
@@ -211,7 +211,7 @@ func TestAStoringOwnerYieldsToItsSuccessor(t *testing.T) {
 				acked++
 			}
 		}
-		if row := f.chainRow(); len(b.Status()) != 1 || slotPuts.Load() > 4 || acked == 0 || uint64(row.NextSeq-1) < acked {
+		if row := f.chainRow(); len(b.Status()) != 1 || slotPuts.Load() == 0 || slotPuts.Load() > 4 || acked == 0 || uint64(row.NextSeq-1) < acked {
 			f.Errorf("the successor has %d shards after %d uploads; %d rows were acknowledged, and the chain is %+v", len(b.Status()), slotPuts.Load(), acked, row)
 		}
 	})
