@@ -37,7 +37,7 @@ type autoShard struct {
 
 	trust        *trust
 	catalogLimit func() time.Duration
-	checks       claimChecks
+	checks       *wakeup.Fresh[struct{}]
 
 	member    string
 	basis     assign.Shard     // while taking: what the decision was based on, and the last claim written
@@ -242,10 +242,16 @@ func (a *autoShard) clearLocalIfPublished(ctx context.Context) error {
 
 // beginAppend finds the stream's shard. Unless it fails, endAppend must follow.
 func (w *Writer) beginAppend(ctx context.Context, stream string, ack Ack) (*shardLog, error) {
-	for {
-		s, err := w.routeAppend(ctx, stream, ack)
+	if err := segment.CheckStream(stream); err != nil {
+		return nil, err
+	}
+	for shard := segment.ShardOf(stream, w.opts.Topology.Shards); ; {
+		s, err := w.awaitShardToAppend(ctx, shard, ack)
 		if err != nil {
-			return s, err
+			return nil, err
+		}
+		if s == nil {
+			return nil, w.notOwner(ctx, stream, shard)
 		}
 		if s.auto == nil { // a static writer has no claim and no handovers
 			if ack == AckLocal {

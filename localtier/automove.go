@@ -11,6 +11,7 @@ import (
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
 	"github.com/strandline/strandline/internal/base/latency"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
@@ -38,7 +39,7 @@ func (a *assigner) take(ctx context.Context, basis assign.Shard, incumbent assig
 	s.auto = &autoShard{
 		Env: s.newEnv(), shard: s, cfg: &s.cfg, localMark: s.localMark,
 		member: a.id, basis: basis, incumbent: incumbent, claiming: make(chan struct{}, 1),
-		trust: &a.trust, catalogLimit: a.catalogLimit, checks: claimChecks{turn: make(chan struct{}, 1)},
+		trust: &a.trust, catalogLimit: a.catalogLimit, checks: wakeup.NewFresh[struct{}](),
 	}
 	if err := s.own(ctx); err != nil {
 		return err

@@ -100,39 +100,20 @@ func (a *assigner) awaitTrust(ctx context.Context, s *autoShard) bool {
 	}
 }
 
-// claimChecks lets concurrent requests share the checks of one claim.
-type claimChecks struct {
-	turn   chan struct{} // capacity 1; guards passed
-	begun  atomic.Uint64
-	passed uint64 // the number of the latest successful check
-}
-
-// recheckClaim returns nil once a check that began after the call has succeeded.
+// recheckClaim returns nil once a check that began after the call has succeeded. Concurrent requests share it.
 func (a *assigner) recheckClaim(ctx context.Context, s *autoShard) error {
-	wakeup.Yield(ctx)
-	c := &s.checks
-	earlier := c.begun.Load()
 	ctx, cancel := context.WithTimeout(ctx, a.catalogLimit())
 	defer cancel()
-	select {
-	case c.turn <- struct{}{}:
-		defer func() { <-c.turn }()
-		wakeup.Yield(ctx)
-	case <-ctx.Done():
-		return fmt.Errorf("%w: the catalog is slow or unreachable: %w", catalog.ErrUnavailable, context.Cause(ctx))
+	_, err := s.checks.Do(ctx, func() (none struct{}, _ error) {
+		if _, err := s.checkClaim(ctx); err != nil {
+			return none, err
+		}
+		return none, a.limits.heartbeats.CompareIfOverdue(ctx)
+	})
+	if errors.Is(err, wakeup.ErrNoTurn) {
+		return fmt.Errorf("%w: the catalog is slow or unreachable: %w", catalog.ErrUnavailable, err)
 	}
-	if c.passed > earlier {
-		return nil
-	}
-	number := c.begun.Add(1)
-	if _, err := s.checkClaim(ctx); err != nil {
-		return err
-	}
-	if err := a.limits.heartbeats.CompareIfOverdue(ctx); err != nil {
-		return err
-	}
-	c.passed = number
-	return nil
+	return err
 }
 
 // confirm returns s, or nil if it was taken over. The lease does not protect a shard without

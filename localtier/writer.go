@@ -191,18 +191,6 @@ func (w *Writer) route(ctx context.Context, stream string) (*shardLog, error) {
 	return nil, w.notOwner(ctx, stream, shard)
 }
 
-// routeAppend is route for an append; see awaitShardToAppend.
-func (w *Writer) routeAppend(ctx context.Context, stream string, ack Ack) (*shardLog, error) {
-	if err := segment.CheckStream(stream); err != nil {
-		return nil, err
-	}
-	shard := segment.ShardOf(stream, w.opts.Topology.Shards)
-	if s, err := w.awaitShardToAppend(ctx, shard, ack); s != nil || err != nil {
-		return s, err
-	}
-	return nil, w.notOwner(ctx, stream, shard)
-}
-
 // notOwner is whose a shard is that is not served here. If the catalog does not answer, the
 // owner stays unknown, and the message says so.
 func (w *Writer) notOwner(ctx context.Context, stream string, shard segment.Shard) error {
@@ -267,6 +255,9 @@ func (w *Writer) Ready() error {
 func (w *Writer) Close(ctx context.Context) error {
 	defer w.opts.witness.Withdraw()
 	defer w.limits.mirror.ProveCleanStop(ctx)
+	if w.Outage() != nil {
+		w.opts.Logger.Warn("stopping while the database is unavailable; appends are refused, and the shutdown waits for the database")
+	}
 	if w.auto != nil {
 		return w.auto.close(ctx)
 	}

@@ -18,26 +18,34 @@ func (b *Broker) UnconfirmedEnds(ctx context.Context, streams []string) (map[str
 	if err != nil {
 		return nil, err
 	}
+	var elsewhere []catalog.ChainRow
+	var streamsOf [][]string
 	for i := range rows {
-		row := &rows[i]
-		if log := b.LogOf(row.Chain); row.Closed || log.Exists() && log.Current(ctx) {
+		row, log := &rows[i], b.LogOf(rows[i].Chain)
+		if row.Closed {
+			continue
+		}
+		if servedHere := log.Exists() && log.Current(ctx); servedHere {
 			continue
 		}
 		own, err := b.streamsIn(ctx, row, streams)
 		if err != nil {
 			return nil, err
 		}
-		if len(own) == 0 {
+		if len(own) > 0 {
+			elsewhere, streamsOf = append(elsewhere, *row), append(streamsOf, own)
+		}
+	}
+	only := ""
+	if len(streams) == 1 {
+		only = streams[0]
+	}
+	for i, err := range b.rows.ConfirmEnds(ctx, elsewhere, only) {
+		if err == nil {
 			continue
 		}
-		only := ""
-		if len(own) == 1 {
-			only = own[0]
-		}
-		if err := b.rows.ConfirmEnd(ctx, row, only); err != nil {
-			for _, stream := range own {
-				unconfirmed[stream] = err
-			}
+		for _, stream := range streamsOf[i] {
+			unconfirmed[stream] = err
 		}
 	}
 	return unconfirmed, nil

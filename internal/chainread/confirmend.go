@@ -1,12 +1,12 @@
 package chainread
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -58,8 +58,8 @@ func (r *Reader) ConfirmEnd(ctx context.Context, row *catalog.ChainRow, stream s
 // ownersStore reports whether any owner can have acknowledged a slot that the catalog lacks.
 func (r *Reader) ownersStore() bool { return r.Catalog.Server().Separate() && !r.Indexed }
 
-// ConfirmEnds is ConfirmEnd for whole chains, concurrently. The results are in the order of the rows.
-func (r *Reader) ConfirmEnds(ctx context.Context, rows []catalog.ChainRow) []error {
+// ConfirmEnds is ConfirmEnd for several chains, concurrently. The results are in the order of the rows.
+func (r *Reader) ConfirmEnds(ctx context.Context, rows []catalog.ChainRow, stream string) []error {
 	errs := make([]error, len(rows))
 	if !r.ownersStore() {
 		return errs
@@ -68,7 +68,7 @@ func (r *Reader) ConfirmEnds(ctx context.Context, rows []catalog.ChainRow) []err
 	probes.SetLimit(probesAtOnce)
 	for i := range rows {
 		probes.Go(func() error {
-			errs[i] = r.ConfirmEnd(wakeup.Of(ctx).Start(ctx, rows[i].Chain.String()), &rows[i], "")
+			errs[i] = r.ConfirmEnd(wakeup.Of(ctx).Start(ctx, rows[i].Chain.String()), &rows[i], stream)
 			return nil
 		})
 	}
@@ -197,43 +197,42 @@ func (e *endProbes) of(c segment.Chain) *sharedProbe {
 		e.byChain = map[segment.Chain]*sharedProbe{}
 	}
 	if e.byChain[c] == nil {
-		e.byChain[c] = &sharedProbe{turn: make(chan struct{}, 1)}
+		e.byChain[c] = &sharedProbe{probes: wakeup.NewFresh[probeResult]()}
 	}
 	return e.byChain[c]
 }
 
-// sharedProbe lets concurrent reads share a probe, but only one that was sent after each of them arrived.
+// sharedProbe lets concurrent reads share a probe, and also its failure.
 type sharedProbe struct {
-	turn  chan struct{} // capacity 1; guards the fields after begun
-	begun atomic.Uint64
+	probes *wakeup.Fresh[probeResult]
 
-	finished uint64 // the number of the probe that has this result
-	tail     bucketTail
-	err      error
-	retryAt  time.Time
+	// Only the probe that is running uses these.
+	slowFailure error
+	retryAt     time.Time
+}
+
+type probeResult struct {
+	tail bucketTail
+	err  error
 }
 
 func (p *sharedProbe) run(ctx context.Context, probe func() (bucketTail, error)) (bucketTail, error) {
-	wakeup.Yield(ctx)
-	earlier := p.begun.Load()
-	select {
-	case p.turn <- struct{}{}:
-		defer func() { <-p.turn }()
-		wakeup.Yield(ctx)
-	case <-ctx.Done():
-		return bucketTail{}, fmt.Errorf("check the bucket for the newest rows: %w", context.Cause(ctx))
+	got, err := p.probes.Do(ctx, func() (probeResult, error) {
+		began := time.Now()
+		if began.Before(p.retryAt) {
+			return probeResult{err: p.slowFailure}, nil
+		}
+		tail, err := probe()
+		if err != nil && ctx.Err() != nil { // the failure is only this read's
+			return probeResult{}, err
+		}
+		if errors.Is(err, objstore.ErrUnavailable) && time.Since(began) >= slowFailure {
+			p.slowFailure, p.retryAt = err, time.Now().Add(retryProbeAfter)
+		}
+		return probeResult{tail, err}, nil
+	})
+	if errors.Is(err, wakeup.ErrNoTurn) {
+		return bucketTail{}, fmt.Errorf("check the bucket for the newest rows: %w", err)
 	}
-	if p.finished > earlier || time.Now().Before(p.retryAt) {
-		return p.tail, p.err
-	}
-	number, began := p.begun.Add(1), time.Now()
-	tail, err := probe()
-	if ctx.Err() != nil { // the failure is only this read's
-		return tail, err
-	}
-	p.finished, p.tail, p.err = number, tail, err
-	if errors.Is(err, objstore.ErrUnavailable) && time.Since(began) >= slowFailure {
-		p.retryAt = time.Now().Add(retryProbeAfter)
-	}
-	return tail, err
+	return got.tail, cmp.Or(err, got.err)
 }

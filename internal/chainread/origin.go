@@ -73,8 +73,8 @@ func (r *Reader) ChainOrigin(ctx context.Context, c segment.Chain) Origin {
 	return o
 }
 
-// RecordedOrigin is ChainOrigin without a request to the bucket. It suits a follow, a route, a header or an
-// estimate, but does not show that a read is complete.
+// RecordedOrigin is ChainOrigin without a request to the bucket. It suits a follow, a route or a header,
+// but does not show that a read is complete.
 func (r *Reader) RecordedOrigin(ctx context.Context, c segment.Chain) Origin {
 	o, _ := r.chainOrigin(ctx, c, endCheck{skip: true})
 	return o
@@ -166,7 +166,7 @@ func (r *Reader) OriginsOf(ctx context.Context, rows []catalog.ChainRow) []Origi
 			needEnd[i] = catalog.ChainRow{} // its owner is needed anyway
 		}
 	}
-	for i, err := range r.ConfirmEnds(ctx, needEnd) {
+	for i, err := range r.ConfirmEnds(ctx, needEnd, "") {
 		origins[i].noteEnd(err)
 	}
 	return origins

@@ -5,5 +5,5 @@
 // Call Yield after a wait that others may share, if what follows can affect them. Outside the
 // simulator no context has a Task, and Yield only looks for one.
 //
-// Poll runs the periodic background tasks, and yields after each of their pauses.
+// Poll runs the periodic background tasks, and yields after each of their pauses. Fresh yields between the callers that share a check.
 package wakeup
