@@ -5,13 +5,19 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"time"
 
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/server/isolation"
 	"github.com/strandline/strandline/localtier"
 )
 
 // catalogHeader is "true" in the response to /healthz while an automatic writer's heartbeats succeed.
 const catalogHeader = "Strandline-Has-Catalog"
+
+// finishAppends is how long appends in flight may continue after an isolation has begun, if their writer
+// acknowledges them from the bucket. Otherwise their senders would repeat rows that are about to be stored.
+const finishAppends = 2 * time.Second
 
 // diagnosticPatterns describe this process, so no other writer can serve them.
 var diagnosticPatterns = []string{"/healthz", "/readyz", "/metrics", "/v1/status", "/v1/shards", "/v1/entry", "/v1/limited", "/v1/openapi.json", "/v1/openapi.yaml"}
@@ -38,7 +44,12 @@ func (s *server) unlessIsolated(route route, next http.Handler) http.Handler {
 		}
 		ctx, cancel := context.WithCancelCause(r.Context())
 		defer cancel(nil)
-		defer context.AfterFunc(serving, func() { cancel(isolation.ErrIsolated) })()
+		defer context.AfterFunc(serving, func() {
+			if route.Scope == ScopeAppend && s.appendsContinue() {
+				_ = wakeup.Sleep(r.Context(), finishAppends) // it ends early with the request
+			}
+			cancel(isolation.ErrIsolated)
+		})()
 		if appendsRows {
 			ctx = &appendContext{ctx, cancel}
 		}
@@ -49,14 +60,21 @@ func (s *server) unlessIsolated(route route, next http.Handler) http.Handler {
 	})
 }
 
+func (s *server) appendsContinue() bool {
+	outage := s.Broker.Outage(nil)
+	return outage != nil && outage.AppendsContinue
+}
+
 func (s *server) serveIsolated(route route, next http.Handler, w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Connection", "close") // a load balancer then picks another writer
 	session := s.session(w, r)
 	chain := target(session, r)
 	relayable := ownerBound(route.Route) && !isFollow(r)
+	forwarded := headerValue(r.Header, forwardHeader) == forwardDone
 	switch {
-	case relayable && headerValue(r.Header, forwardHeader) == forwardDone:
-		// The sender keeps the request until the catalog names the next owner.
+	case forwarded && (relayable || route.Scope == ScopeAppend):
+		// The sender keeps the request until the catalog names the next owner. If a part of an append
+		// to many streams failed instead, each retry would store the other parts again.
 		s.fail(w, r, &localtier.NotOwnerError{Shard: chain.Shard})
 	case relayable && session.Forwards() && chain.Epoch == session.Epoch() && !session.Owns(chain):
 		next.ServeHTTP(w, r) // forwarding to the last known owner needs no catalog

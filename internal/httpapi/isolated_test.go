@@ -9,8 +9,10 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	sdk "github.com/strandline/strandline/client"
+	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/server/isolation"
 	"github.com/strandline/strandline/localtier"
@@ -65,6 +67,69 @@ func TestIsolatedWriterSendsClientsElsewhere(t *testing.T) {
 	s.must(err)
 	_, err = c.Append(t.Context(), names[1], []segment.Row{{Payload: []byte("x")}}, sdk.AppendOptions{})
 	s.must(err)
+}
+
+func TestAnAppendToManyStreamsWaitsForTheSuccessorOfAnIsolatedOwner(t *testing.T) {
+	a, b := newPeerPair(t)
+	s := a.site
+	var body string
+	for shard := range segment.Shard(2) {
+		name := "s"
+		for segment.ShardOf(name, 2) != shard {
+			name += "s"
+		}
+		body += `{"stream":"` + name + `","rows":1}` + "\nx\n"
+	}
+	serving, isolate := context.WithCancelCause(t.Context())
+	isolate(isolation.ErrIsolated)
+	isolated := handlerOf(setup{
+		Writer: b.writer, Serving: func() context.Context { return serving },
+		Reader: s.reader, Catalog: s.cat, Classes: s.classes, Epoch: 1, Shards: 2, Remote: b.remote, AutoAddress: b.URL,
+	})
+	recovered := *b.routes.Load()
+	b.routes.Store(new(http.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if b.forwarded.Load() > 3 {
+			recovered.ServeHTTP(w, r)
+			return
+		}
+		isolated.ServeHTTP(w, r)
+	}))))
+	a.expect("POST /v1/rows", body, http.StatusOK, "")
+}
+
+// slowWriter takes a second for each append.
+type slowWriter struct {
+	broker.Writer
+	onAppend func()
+}
+
+func (w slowWriter) AppendWith(ctx context.Context, stream string, rows []segment.Row, o localtier.AppendOptions) (localtier.Result, error) {
+	w.onAppend()
+	if err := wakeup.Sleep(ctx, time.Second); err != nil {
+		return localtier.Result{}, err
+	}
+	return w.Writer.AppendWith(ctx, stream, rows, o)
+}
+
+func TestAnIsolationLetsAppendsFinishOnlyIfTheyNeedNoCatalog(t *testing.T) {
+	t.Parallel()
+	for continues, want := range map[bool]int{true: http.StatusOK, false: http.StatusServiceUnavailable} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newStorage(t, 1)
+			s.open(false)
+			defer func() { s.must(s.writer.Close(t.Context())) }()
+			serving, isolate := context.WithCancelCause(t.Context())
+			routes := handlerOf(setup{
+				Writer: slowWriter{s.writer, func() { isolate(isolation.ErrIsolated) }}, Serving: func() context.Context { return serving },
+				Outage:  func() *localtier.Outage { return &localtier.Outage{AppendsContinue: continues} },
+				Catalog: s.cat, Epoch: 1, Shards: 1, AutoAddress: "http://self",
+			})
+			if rec, _ := do(t, routes, http.MethodPost, "/v1/streams/s/rows", "text/plain", strings.NewReader("x")); rec.Code != want {
+				t.Errorf("appends continue = %v: got %d %s", continues, rec.Code, rec.Body)
+			}
+			time.Sleep(finishAppends)
+		})
+	}
 }
 
 func TestAutomaticWriterLimitsTheTimeOfAnAppend(t *testing.T) {

@@ -35,6 +35,7 @@ type setup struct {
 	ReadyCheck       func(context.Context) error
 	Serving          isolation.Signal
 	Stopping         <-chan struct{}
+	Outage           func() *localtier.Outage
 
 	Tokens *access.Tokens
 	Events catalog.Catalog
@@ -58,6 +59,7 @@ func (s setup) deps() Deps {
 		role = broker.RoleAuditor
 	}
 	o := broker.Options{AutoAddress: s.AutoAddress, Hold: s.Hold, FollowPoll: s.FollowPoll, ReadyCheck: s.ReadyCheck, Stopping: s.Stopping, Serving: s.Serving}
+	o.Process.Outage = s.Outage
 	if s.Remote != nil {
 		o.Remote = s.Remote
 	}
