@@ -52,15 +52,8 @@ func (s *Session) FollowPrefix(ctx context.Context, q PrefixFollow, send func(ro
 		return err
 	}
 	defer func() { s.stoppedAtOpen.Store(f.StoppedAtTransaction()) }()
-	for more := true; more; {
-		finished, err := f.readEpoch(ctx)
-		if err != nil {
-			return err
-		}
-		if !finished {
-			break
-		}
-		if more, err = f.nextEpoch(ctx); err != nil {
+	for err := f.readEpochs(ctx); err != nil; err = f.readEpochs(ctx) {
+		if err := f.awaitRetry(ctx, err); err != nil {
 			return err
 		}
 	}
@@ -83,6 +76,9 @@ type prefixFollower struct {
 	sentAt  string // the position that was sent then
 
 	mustReach segment.Epoch // the newest epoch in which a tail has counted rows
+
+	failingSince, retried time.Time // of the last outage
+	sendFailed            bool      // the position is past rows that the caller may lack
 }
 
 func startOfEpoch(top *catalog.Topology) *streamops.Receipt {
@@ -238,7 +234,9 @@ func (f *prefixFollower) lastRows(ctx context.Context, chain segment.Chain, end 
 
 func (f *prefixFollower) flush(rows [][]Row) error {
 	f.flushed, f.sentAt = time.Now(), f.at.String()
-	return f.send(rows, f.sentAt)
+	err := f.send(rows, f.sentAt)
+	f.sendFailed = err != nil
+	return err
 }
 
 // omittedEvery is how often a filtered follower sends its position while no row matches.
@@ -250,6 +248,41 @@ func (f *prefixFollower) flushOmitted() error {
 		return nil
 	}
 	return f.flush(nil)
+}
+
+// readEpochs continues from the position that was sent.
+func (f *prefixFollower) readEpochs(ctx context.Context) error {
+	for more := true; more; {
+		finished, err := f.readEpoch(ctx)
+		if err != nil {
+			return err
+		}
+		if !finished {
+			return nil
+		}
+		if more, err = f.nextEpoch(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitRetry returns the failure, unless a follow is to outlast it as the follow of a stream does.
+func (f *prefixFollower) awaitRetry(ctx context.Context, failure error) error {
+	mayRetry := f.options.waits && !f.sendFailed && ctx.Err() == nil
+	if !mayRetry || !chainread.IsOutage(failure) {
+		return failure
+	}
+	// An attempt that has sent rows, or has lasted that long, did not meet the same outage.
+	if f.failingSince.IsZero() || time.Since(f.retried) > feed.Patience {
+		f.failingSince = time.Now()
+	}
+	if time.Since(f.failingSince) > feed.Patience {
+		return failure
+	}
+	err := f.wait(ctx, nil, f.opts.FollowPoll)
+	f.retried = time.Now()
+	return err
 }
 
 // readEpoch reports whether it has sent every row of a closed epoch.
@@ -326,6 +359,7 @@ func (f *prefixFollower) sendQueued(ctx context.Context) (hadRows bool, _ error)
 	for _, some := range rows {
 		f.left -= len(some)
 	}
+	f.failingSince = time.Time{}
 	return true, f.flush(rows)
 }
 

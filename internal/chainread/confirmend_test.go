@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -160,4 +161,37 @@ func TestAFollowMakesNoProbe(t *testing.T) {
 			t.Errorf("an idle follow made %d GETs", n)
 		}
 	})
+}
+
+func TestEveryFollowOutlastsAShortOutageAndReportsALongOne(t *testing.T) {
+	for name, kind := range kinds {
+		if !kind.waits {
+			continue
+		}
+		for outage, fails := range map[time.Duration]bool{20 * time.Second: false, 2 * time.Minute: true} {
+			withStoredRows(t, nil, func(t *testing.T, d *deployment) {
+				var down atomic.Bool
+				reader := sitetest.Must(broker.New(d.Node(&down), broker.RoleCommand, broker.Options{Stopping: t.Context().Done()}))(t)
+				d.Must(reader.Refresh(t.Context()))
+				var database sync.WaitGroup
+				defer database.Wait()
+				database.Go(func() {
+					time.Sleep(time.Second)
+					down.Store(true)
+					time.Sleep(outage)
+					down.Store(false)
+					d.publish("b")
+				})
+				for row, err := range kind.read(t.Context(), reader.As(broker.Caller{})) {
+					if err == nil && string(row.Payload) == "a" {
+						continue
+					}
+					if errors.Is(err, catalog.ErrUnavailable) != fails || !fails && string(row.Payload) != "b" {
+						t.Errorf("%s, in an outage of %v: got %q and %v", name, outage, row.Payload, err)
+					}
+					break
+				}
+			})
+		}
+	}
 }

@@ -18,8 +18,8 @@ import (
 const (
 	// HeartbeatEvery is the longest time for which a follower's sink receives nothing.
 	HeartbeatEvery = 15 * time.Second
-	// patience is how long a follower retries while the catalog or bucket is unreachable.
-	patience = 30 * time.Second
+	// Patience is how long a follower retries while the catalog or bucket is unreachable.
+	Patience = 30 * time.Second
 )
 
 // ErrStopping means that the process has begun to stop.
@@ -104,7 +104,7 @@ func (f *follower) run(ctx context.Context) error {
 		case err == nil:
 		case !f.accepted || !chainread.IsOutage(err):
 			return err
-		case !f.failing.IsZero() && time.Since(f.failing) > patience:
+		case !f.failing.IsZero() && time.Since(f.failing) > Patience:
 			return err
 		default:
 			f.failing, pause = cmp.Or(f.failing, time.Now()), f.feed.cache.reader.Poll
