@@ -23,6 +23,9 @@ type Absorb struct {
 	// Allowed to the present owner, or to anyone after the lease's end.
 	Void   bool
 	Reason string
+	// Following are further slots for the same transaction, unless this one was already absorbed. Each must
+	// be one that Continues its predecessor. If any is refused, none is absorbed.
+	Following []Absorb
 }
 
 // Absorbed is the outcome of an AbsorbSlot.

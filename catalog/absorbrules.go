@@ -10,6 +10,37 @@ import (
 // Parked is the due time of a marker that waits for a person.
 var Parked = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 
+// All returns the slot and those that follow it.
+func (a *Absorb) All() []*Absorb {
+	slots := append(make([]*Absorb, 0, 1+len(a.Following)), a)
+	for i := range a.Following {
+		slots = append(slots, &a.Following[i])
+	}
+	return slots
+}
+
+// Continues reports whether a slot passes the chain's guards whenever the previous one has just passed them.
+func (a *Absorb) Continues(previous *Absorb) bool {
+	s, p := &a.Slot, &previous.Slot
+	isNext := s.Chain == p.Chain && s.ID == p.ID+1 && s.First == p.Next && s.Prev == p.UUID && !p.Closed
+	sameWriter := s.Term == p.Term && a.CallerOwner == previous.CallerOwner && a.CallerTerm == previous.CallerTerm
+	return isNext && sameWriter && !a.Void && !previous.Void
+}
+
+// ValidateAbsorbs is ValidateAbsorb for a slot and those that follow it.
+func ValidateAbsorbs(a *Absorb) error {
+	slots := a.All()
+	for i, slot := range slots {
+		if err := ValidateAbsorb(slot); err != nil {
+			return err
+		}
+		if i > 0 && (len(slot.Following) > 0 || !slot.Continues(slots[i-1])) {
+			return Invalid("AbsorbSlot", "%s does not continue %s", slot.Key, slots[i-1].Key)
+		}
+	}
+	return nil
+}
+
 // StreamNames are the names of the streams that a slot has rows of, each once, in order.
 func (a *Absorb) StreamNames() []string {
 	names := make([]string, 0, len(a.Refs))

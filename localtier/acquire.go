@@ -82,8 +82,8 @@ func (s *shardLog) inherit(ctx context.Context, row catalog.ChainRow) error {
 }
 
 // An owner that has left more than usualUnabsorbed slots may be storing further ones faster than they are
-// absorbed. Its successor then makes it pause, and does so again after every absorbsPerPause slots.
-const usualUnabsorbed, absorbsPerPause = 1, 64
+// absorbed. Its successor then makes it pause, and does so again after every absorbsPerPause transactions.
+const usualUnabsorbed, absorbsPerPause = 1, 32
 
 // absorbAfterLostRace is absorbStanding after the old owner has won the race for a position.
 func (s *shardLog) absorbAfterLostRace(ctx context.Context, row catalog.ChainRow) (catalog.ChainRow, error) {

@@ -112,6 +112,23 @@ func (p *progress) addPlaced(id segment.ID, slot *placed) {
 	p.placed[id] = slot
 }
 
+// storedAfter returns the stored slots that follow the first sealed segment, as far as their footers are in memory.
+func (p *progress) storedAfter(first segment.UUID) (slots []absorb.Standing) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.sealed) == 0 || p.sealed[0].UUID != first {
+		return nil
+	}
+	for id := p.sealed[0].ID + 1; id <= p.stored && len(slots) < absorb.MaxFollowing; id++ {
+		slot := p.placed[id]
+		if slot == nil || slot.standing.Footer == nil {
+			break
+		}
+		slots = append(slots, slot.standing)
+	}
+	return slots
+}
+
 // isStored reports whether a segment is stored or absorbed.
 func (p *progress) isStored(id segment.ID) bool {
 	p.mu.Lock()

@@ -216,7 +216,7 @@ func (s *shardLog) absorbAndFinish(ctx context.Context, seg wal.SealedSegment, s
 	if err != nil {
 		return err
 	}
-	s.storer.noteAbsorbed(time.Since(began))
+	s.storer.noteAbsorbed(int(s.ChainRow().AbsorbedEnd-standing.Footer.Slot.ID), time.Since(began))
 	if !s.progress.isStored(seg.ID) { // otherwise the storer has counted them
 		s.sealer.CountRefs(standing, s.ChainRow().TransitBytes)
 	}

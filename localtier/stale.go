@@ -116,7 +116,12 @@ func (g *rollbackGuard) checkAfterLapse(ctx context.Context) error {
 	if leaseUnbroken && !g.Witness.Overdue(g.Now()) {
 		return nil
 	}
-	err := g.Witness.Check(ctx)
+	var err error
+	if leaseUnbroken {
+		err = g.Witness.Poll(ctx, g.Now()) // it checks too, and spares the following slots a GET each
+	} else {
+		err = g.Witness.Check(ctx)
+	}
 	if err != nil {
 		g.lapsed.Store(true)
 	}

@@ -35,7 +35,7 @@ const (
 //  3. Marks it as stored, which acknowledges its appends and shows them to this writer's reads.
 //  4. Yields if the witness has changed, because another writer may be trying to place its fence.
 //
-// The publisher absorbs the stored slots in order, and the storer rests once it has caught up. Flushes, deletes,
+// The publisher absorbs the stored slots in order, many per transaction, and the storer rests once it has caught up. Flushes, deletes,
 // consumers, transactions and imports always wait for the absorb. After a crash, the next owner absorbs the slots.
 type storer struct {
 	*shardenv.Env
@@ -103,11 +103,11 @@ func (s *storer) noteStuck(id segment.ID) {
 	}
 }
 
-// noteAbsorbed records how long the catalog took to absorb a slot.
-func (s *storer) noteAbsorbed(took time.Duration) {
+// noteAbsorbed records how long the catalog took to absorb some slots.
+func (s *storer) noteAbsorbed(slots int, took time.Duration) {
 	s.progress.mu.Lock()
 	defer s.progress.mu.Unlock()
-	s.absorbs++
+	s.absorbs += slots
 	s.usualAbsorb, s.lastAbsorb = min(took, s.lastAbsorb, maxUsualAbsorb), took
 }
 
@@ -138,16 +138,17 @@ func (s *storer) run(ctx context.Context) {
 }
 
 func (s *storer) storeUntilCaughtUp(ctx context.Context) {
-	successor := successorWatch{Env: s.Env}
+	successor, stored := successorWatch{Env: s.Env}, 0
 	for tries := 0; ; {
 		seg, at, ok := s.awaitSegment(ctx)
 		if !ok {
+			s.logCatchUp(ctx, stored)
 			return
 		}
 		err := s.store(ctx, seg, at, &successor)
 		switch {
 		case err == nil:
-			tries = 0
+			tries, stored = 0, stored+1
 			successor.yieldIfSeen(ctx)
 		case errors.Is(err, errAgain):
 		case needsCatalog(err):
@@ -159,6 +160,13 @@ func (s *storer) storeUntilCaughtUp(ctx context.Context) {
 			s.cfg.pauseInOutage(ctx, tries, err)
 			tries++
 		}
+	}
+}
+
+// logCatchUp omits the single slots that a slow absorb causes.
+func (s *storer) logCatchUp(ctx context.Context, slots int) {
+	if slots > 1 && ctx.Err() == nil && !s.progress.isStopped() {
+		s.Logger.Info("the catalog has all slots that were acknowledged without it", "chain", s.Chain.String(), "slots", slots)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -288,11 +289,20 @@ func TestARestartOnAFullDiskServesReads(t *testing.T) {
 		noError(f.T, a.putWithin("s", AckShared))
 		noError(f.T, a.Close(f.Context()))
 		disk.SetFree(0)
+		created := map[string]bool{}
+		disk.Inject(func(op powercut.Op) error { // the disk stays full, whichever files the writer deletes
+			created[op.Path] = created[op.Path] || op.Kind == powercut.KindCreate
+			if op.Kind == powercut.KindWrite && created[op.Path] {
+				return syscall.ENOSPC
+			}
+			return nil
+		})
 		a = f.start("a", separately, onDisk)
 		if _, next, err := a.LocalShard(f.Context(), 0); err != nil || next != 2 || !a.shard(0).ownSlot.missing() {
 			f.Errorf("got rows before %d and %v, want them served without a slot of the term", next, err)
 		}
 		disk.SetFree(-1)
+		disk.Inject(nil)
 		time.Sleep(2 * pressureLook)
 		if row := f.chainRow(); row.LastTerm != row.Term {
 			f.Errorf("the chain has no slot of the term after space was freed: %+v", row)
@@ -398,6 +408,34 @@ func TestStoredFootersStayWithinTheirLimit(t *testing.T) {
 		f.expectRows(streams*slots, 0, a)
 		if kept == 0 || kept > maxKeptChunks || p.keptChunks != 0 || len(p.placed) > 0 {
 			f.Errorf("kept %d chunks during the outage, and %d in %d slots after it", kept, p.keptChunks, len(p.placed))
+		}
+	})
+}
+
+func TestCatchingUpTakesFewRequests(t *testing.T) {
+	withOutages(t, func(f *fleet) {
+		var gets, absorbs atomic.Int64
+		a := f.start("a", separately, func(o *Options) {
+			o.Classes[string(segment.ClassStandard)][0] = newStore(f.T, faultstore.Wrap(f.mem, func(c faultstore.Call) (none faultstore.Fault) {
+				if c.Op == objstore.OpGet {
+					gets.Add(1)
+				}
+				return none
+			}))
+		})
+		a.noCatalog.Store(true)
+		f.putFor(a, 2*witnessEvery+time.Second, AckShared)
+		stored := a.Status()[0].StoredSlots
+		gets.Store(0)
+		a.onVerb.Store(new(func(v verbs.Verb) {
+			if v.Name == "AbsorbSlot" {
+				absorbs.Add(1)
+			}
+		}))
+		a.noCatalog.Store(false)
+		noError(f.T, a.Flush(f.Context()))
+		if stored < 20 || gets.Load() > 5 || absorbs.Load() > 3 {
+			f.Errorf("absorbing %d stored slots took %d GETs and %d transactions", stored, gets.Load(), absorbs.Load())
 		}
 	})
 }

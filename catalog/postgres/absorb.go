@@ -1,8 +1,10 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/catalog/column"
@@ -10,13 +12,13 @@ import (
 )
 
 // AbsorbSlot takes a published slot into the history (03 §2 step 3): at most six round
-// trips, whatever the number of refs, and one more while mirroring is enabled.
+// trips, whatever the number of refs and following slots, and one more while mirroring is enabled.
 //
 // Against an acquire, another absorb, the trim-check and retention it holds the chain's
 // row; against a trim of one of its streams the stream's, from before it decides which
 // chunks are dead.
 func (d *DB) AbsorbSlot(ctx context.Context, a catalog.Absorb) (out catalog.Absorbed, err error) {
-	if err := catalog.ValidateAbsorb(&a); err != nil {
+	if err := catalog.ValidateAbsorbs(&a); err != nil {
 		return out, err
 	}
 	err = d.write(ctx, "AbsorbSlot", func(t *tx) (err error) {
@@ -33,7 +35,7 @@ type absorbing struct {
 	term     *catalog.TermRow
 	settles  *bool // nil: no topology
 	settings *catalog.Settings
-	object   int64 // a number for the slot's object
+	objects  []int64 // a number for the object of each slot, if any has refs
 }
 
 func (t *tx) absorb(a *catalog.Absorb) (out catalog.Absorbed, err error) {
@@ -60,16 +62,21 @@ func (t *tx) absorb(a *catalog.Absorb) (out catalog.Absorbed, err error) {
 	if in.settles == nil {
 		return out, catalog.NoTopology(row.Epoch)
 	}
-	if out.Inserted, out.Dead, err = t.absorbRefs(a, &row, in); err != nil {
+	slots := a.All()
+	if out.Inserted, out.Dead, err = t.absorbRefs(slots, &row, in); err != nil {
 		return out, err
 	}
-	t.insertSlot(&a.Slot, a.Key, *in.settles)
-	if *in.settles {
-		row.AddTransit(&a.Slot)
-		t.arm(catalog.DutySettle, catalog.SettleID(row.Chain, a.Slot.ID), a.Class, 0)
+	var markers []catalog.Armed
+	for _, a := range slots {
+		t.insertSlot(&a.Slot, a.Key, *in.settles)
+		if *in.settles {
+			row.AddTransit(&a.Slot)
+			markers = append(markers, catalog.Armed{ID: catalog.SettleID(row.Chain, a.Slot.ID), Class: a.Class})
+		}
 	}
-	if err = t.advanceChain(a, &row, in); err == nil && t.mirroring() {
-		err = t.absorbMirrored(&a.Slot, row.Term)
+	t.armAll(catalog.DutySettle, markers, 0)
+	if err = t.advanceChain(slots, &row, in); err == nil && t.mirroring() {
+		err = t.absorbMirrored(slots, row.Term)
 	}
 	out.Chain = row
 	return out, err
@@ -95,8 +102,11 @@ func (t *tx) askAbsorb(a *catalog.Absorb) *absorbing {
 		return scan(in.settles)
 	}, epoch)
 	in.settings = t.askSettings("")
-	if len(a.Refs) > 0 {
-		t.askOne("SELECT nextval(pg_get_serial_sequence('object', 'id'))", nil, nil, &in.object)
+	if len(a.Refs) > 0 || len(a.Following) > 0 {
+		t.ask("SELECT nextval(pg_get_serial_sequence('object', 'id')) FROM generate_series(0, $1::int8)", func(scan column.Scan) error {
+			in.objects = append(in.objects, 0)
+			return scan(&in.objects[len(in.objects)-1])
+		}, int64(len(a.Following)))
 	}
 	return in
 }
@@ -132,10 +142,14 @@ func (t *tx) insertSlot(s *catalog.SlotRow, key string, owed bool) {
 		column.Nanos(s.Sealed), s.Closed, s.Void, owed, key)
 }
 
-// advanceChain moves the chain's cursors, consumers and term over the slot.
-func (t *tx) advanceChain(a *catalog.Absorb, row *catalog.ChainRow, in *absorbing) error {
-	term, slowest := catalog.AdvanceChain(row, a, in.term)
-	if slowest {
+// advanceChain moves the chain's cursors, consumers and term over the slots.
+func (t *tx) advanceChain(slots []*catalog.Absorb, row *catalog.ChainRow, in *absorbing) error {
+	term, slowestMoved := in.term, false
+	for _, a := range slots {
+		next, moved := catalog.AdvanceChain(row, a, term)
+		term, slowestMoved = &next, slowestMoved || moved
+	}
+	if slowestMoved {
 		t.armTrim(row.Chain, in.settings)
 	}
 	t.exec(`INSERT INTO term VALUES ($1::int8, $2::int8, $3, $4, $5, $6, $7)
@@ -146,24 +160,38 @@ func (t *tx) advanceChain(a *catalog.Absorb, row *catalog.ChainRow, in *absorbin
 
 // absorbRefs inserts one ref per chunk that is not wholly dead, and moves the streams'
 // tips.
-func (t *tx) absorbRefs(a *catalog.Absorb, row *catalog.ChainRow, in *absorbing) (inserted, dead int, err error) {
-	if len(a.Refs) == 0 {
+func (t *tx) absorbRefs(slots []*catalog.Absorb, row *catalog.ChainRow, in *absorbing) (inserted, dead int, err error) {
+	names, lasts := tipsAfter(slots)
+	if len(names) == 0 {
 		return 0, 0, nil
 	}
-	streams, err := t.moveTips(a, row)
+	streams, err := t.moveTips(names, lasts, row)
 	if err != nil {
 		return 0, 0, err
 	}
-	fresh := make([]*catalog.Stream, 0, len(streams))
-	for _, n := range a.StreamNames() {
-		if streams[n] == nil {
-			streams[n] = &catalog.Stream{Name: n}
-			fresh = append(fresh, streams[n])
+	var fresh []*catalog.Stream
+	var live []catalog.Ref
+	objects := make(map[string]int64, len(slots))
+	for i, a := range slots {
+		for _, n := range a.StreamNames() {
+			if streams[n] == nil {
+				streams[n] = &catalog.Stream{Name: n}
+				fresh = append(fresh, streams[n])
+			}
 		}
-	}
-	live, dead, err := catalog.PlaceRefs(a, row, streams)
-	if err != nil {
-		return 0, 0, err
+		refs, gone, err := catalog.PlaceRefs(a, row, streams)
+		if err != nil {
+			return 0, 0, err
+		}
+		dead += gone
+		if len(refs) == 0 {
+			continue
+		}
+		r := &refs[0]
+		objects[r.Key] = in.objects[i]
+		t.exec("INSERT INTO object (id, key, kind, class, revision, generation) VALUES ($1, $2, $3, $4, $5, $6)",
+			in.objects[i], r.Key, string(r.Kind), string(r.Class), int64(r.Revision), int64(r.Generation))
+		live = append(live, refs...)
 	}
 	if err := t.createStreams(fresh, row.Shard); err != nil || len(live) == 0 {
 		return 0, dead, err
@@ -172,25 +200,32 @@ func (t *tx) absorbRefs(a *catalog.Absorb, row *catalog.ChainRow, in *absorbing)
 		live[i].StreamID = streams[live[i].Stream].ID
 	}
 	catalog.SortRefs(live) // the order of the table: fewer page visits
-	r := &live[0]
-	t.exec("INSERT INTO object (id, key, kind, class, revision, generation) VALUES ($1, $2, $3, $4, $5, $6)",
-		in.object, r.Key, string(r.Kind), string(r.Class), int64(r.Revision), int64(r.Generation))
-	return len(live), dead, t.insertRefs(live, func(*catalog.Ref) int64 { return in.object })
+	return len(live), dead, t.insertRefs(live, func(r *catalog.Ref) int64 { return objects[r.Key] })
 }
 
-// moveTips moves the tips of the streams that stand to the slot's last rows of them, in one
+// tipsAfter returns the names of the slots' streams in order, and the last seq of each.
+func tipsAfter(slots []*catalog.Absorb) (names []string, lasts []int64) {
+	var refs []*catalog.Ref
+	for _, a := range slots {
+		for i := range a.Refs {
+			refs = append(refs, &a.Refs[i])
+		}
+	}
+	slices.SortFunc(refs, func(a, b *catalog.Ref) int {
+		return cmp.Or(cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Last, b.Last))
+	})
+	for i, r := range refs {
+		if isLast := i+1 == len(refs) || refs[i+1].Stream != r.Stream; isLast {
+			names, lasts = append(names, r.Stream), append(lasts, int64(r.Last))
+		}
+	}
+	return names, lasts
+}
+
+// moveTips moves the tips of the streams that stand to the slots' last rows of them, in one
 // statement and in the order of their names, and returns them as they stood before. What
 // it moved in vain, because a guard fails, goes with the transaction.
-func (t *tx) moveTips(a *catalog.Absorb, row *catalog.ChainRow) (map[string]*catalog.Stream, error) {
-	names := a.StreamNames()
-	lasts := make([]int64, 0, len(names))
-	for i := range a.Refs {
-		if i > 0 && a.Refs[i].Stream == a.Refs[i-1].Stream {
-			lasts[len(lasts)-1] = int64(a.Refs[i].Last)
-			continue
-		}
-		lasts = append(lasts, int64(a.Refs[i].Last))
-	}
+func (t *tx) moveTips(names []string, lasts []int64, row *catalog.ChainRow) (map[string]*catalog.Stream, error) {
 	out := make(map[string]*catalog.Stream, len(names))
 	// A stream stays deleted if all that comes is dead: below its live_from or the watermark.
 	err := t.query(`UPDATE stream s SET before_epoch = s.last_epoch, before_seq = s.last_seq, last_epoch = $3::int8, last_seq = n.last, last_shard = $4::int8,

@@ -134,27 +134,34 @@ func (t *tx) deleteEarlierPieces(slot *catalog.SlotRow) {
 // absorbMirrored is the last step of AbsorbSlot, because the chain's appends wait from its lock of the gate until
 // the commit. term is the chain's current term. A chain without a gate accepts no pieces, and only
 // a holder of the chain's row creates one.
-func (t *tx) absorbMirrored(slot *catalog.SlotRow, term segment.Term) error {
-	epoch, shard := int64(slot.Epoch), int64(slot.Shard)
+func (t *tx) absorbMirrored(slots []*catalog.Absorb, term segment.Term) error {
+	first, last := &slots[0].Slot, &slots[len(slots)-1].Slot
+	epoch, shard := int64(first.Epoch), int64(first.Shard)
 	var draining bool
 	var extents []mirrortable.Extent
 	t.askDraining(&draining)
-	t.deleteEarlierPieces(slot)
+	t.deleteEarlierPieces(first)
 	t.exec("SELECT FROM mirror_gate WHERE epoch = $1::int8 AND shard = $2::int8 FOR UPDATE", epoch, shard)
 	t.askExtents(&extents, piecesOfChain, epoch, shard)
 	if err := t.flush(); err != nil {
 		return err
 	}
-	if err := catalog.CheckMirroredAbsorb(slot, extents); err != nil {
-		return err
-	}
-	gate := catalog.GateAfter(slot, term, draining)
+	gate := catalog.GateAfter(last, term, draining)
 	t.exec(`INSERT INTO mirror_gate VALUES ($1::int8, $2::int8, $3, $4)
  ON CONFLICT (epoch, shard) DO UPDATE SET term = excluded.term, next_seq = excluded.next_seq`, epoch, shard, int64(gate.Term), int64(gate.NextSeq))
-	for _, e := range extents {
-		if catalog.ReplacesPieces(slot, &e.Segment) {
+	for _, a := range slots {
+		if err := catalog.CheckMirroredAbsorb(&a.Slot, extents); err != nil {
+			return err
+		}
+		var kept []mirrortable.Extent
+		for _, e := range extents {
+			if !catalog.ReplacesPieces(&a.Slot, &e.Segment) {
+				kept = append(kept, e)
+				continue
+			}
 			t.exec("DELETE FROM mirror "+piecesOfChain+" AND base = $3 AND id = $4 AND uuid = $5", epoch, shard, int64(e.Base), int64(e.ID), e.UUID[:])
 		}
+		extents = kept
 	}
 	return nil
 }

@@ -122,7 +122,7 @@ func (w *mirrorWorld) status() mirrortable.Status { return must(w.Status(w.t.Con
 func TestMirrorConformance(t *testing.T) {
 	t.Parallel()
 	cases := map[string]func(*mirrorWorld, *catalogtest.Clock){
-		"switch": mirrorSwitch, "append": mirrorAppend, "read": mirrorRead, "rules": mirrorRules, "keys": mirrorKeys,
+		"switch": mirrorSwitch, "append": mirrorAppend, "read": mirrorRead, "rules": mirrorRules, "following": mirrorFollowing, "keys": mirrorKeys,
 	}
 	suite := func(t *testing.T, open func(*testing.T, catalogtest.Options) catalog.Catalog) {
 		for name, run := range cases {
@@ -249,6 +249,27 @@ func mirrorRead(w *mirrorWorld, _ *catalogtest.Clock) {
 	overlapping.First = 5
 	w.append(mirrortable.Stored, overlapping)
 	wantSame(w.t, "gaps under a longer piece", gaps(home), nil)
+}
+
+func mirrorFollowing(w *mirrorWorld, _ *catalogtest.Clock) {
+	w.open()
+	c := chainOf(0)
+	first, second, later := w.piece(c, 2, 0), w.piece(c, 3, slotRows-1), w.piece(c, 4, 0)
+	w.append(mirrortable.Stored, first, second, later)
+
+	run, short := slotOf(c, 2, slotRows), slotOf(c, 3, slotRows)
+	short.Slot.Next, short.Refs = short.Slot.Next-1, short.Refs[:slotRows-1]
+	run.Following = []catalog.Absorb{short}
+	var conflict *catalog.ConflictError
+	if err := w.absorb(run); !errors.As(err, &conflict) || conflict.Guard != "mirrored rows" {
+		w.t.Fatalf("a following slot passed mirrored rows: %v", err)
+	}
+	w.holds(first, second, later)
+
+	run.Following = []catalog.Absorb{slotOf(c, 3, slotRows)}
+	w.ok(w.absorb(run))
+	w.holds(later)
+	w.append(mirrortable.Stored, w.piece(c, 4, 1))
 }
 
 func mirrorRules(w *mirrorWorld, _ *catalogtest.Clock) {

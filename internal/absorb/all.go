@@ -29,7 +29,7 @@ func All(ctx context.Context, cat Catalog, b Bucket, c segment.Chain, who Caller
 	return done, err
 }
 
-// AtMost is All, but stops after limit positions. more reports whether it stopped for that reason.
+// AtMost is All, but stops after limit transactions. more reports whether it stopped for that reason.
 func AtMost(ctx context.Context, cat Catalog, b Bucket, c segment.Chain, who Caller, limit int) (done Report, more bool, _ error) {
 	footers := readAhead{bucket: b, chain: c}
 	for range limit {
@@ -62,13 +62,13 @@ func next(ctx context.Context, cat Catalog, footers *readAhead, row catalog.Chai
 	var got catalog.Absorbed
 	standing, err := footers.read(ctx, row.AbsorbedEnd)
 	if err == nil {
-		got, err = Commit(ctx, cat, b, standing, who)
+		got, err = Commit(ctx, cat, b, standing, who, footers.following(row.AbsorbedEnd)...)
 	}
 	var found *Finding
 	switch {
 	case err == nil:
 		if !got.Already {
-			done.Absorbed++
+			done.Absorbed += int(got.Chain.AbsorbedEnd - row.AbsorbedEnd)
 		}
 		return true, nil
 	case errors.Is(err, objstore.ErrNotFound):

@@ -25,7 +25,6 @@ type readAhead struct {
 func (r *readAhead) read(ctx context.Context, id segment.ID) (Standing, error) {
 	if slot, ok := r.ahead[id]; ok {
 		delete(r.ahead, id)
-		r.found++
 		return slot, nil
 	}
 	var following []Standing
@@ -50,7 +49,16 @@ func (r *readAhead) read(ctx context.Context, id segment.ID) (Standing, error) {
 	for _, next := range following {
 		if next.Footer != nil {
 			r.ahead[next.Footer.Slot.ID] = next
+			r.found++
 		}
 	}
 	return slot, nil
+}
+
+// following returns the consecutive slots after id that were read ahead.
+func (r *readAhead) following(id segment.ID) (slots []Standing) {
+	for slot, ok := r.ahead[id+1]; ok; slot, ok = r.ahead[slot.Footer.Slot.ID+1] {
+		slots = append(slots, slot)
+	}
+	return slots
 }

@@ -10,11 +10,24 @@ import (
 
 // AbsorbSlot registers a published slot and the refs of its rows.
 func (c *Catalog) AbsorbSlot(ctx context.Context, a catalog.Absorb) (catalog.Absorbed, error) {
-	if err := catalog.ValidateAbsorb(&a); err != nil {
+	if err := catalog.ValidateAbsorbs(&a); err != nil {
 		return catalog.Absorbed{}, err
 	}
-	a.Slot.Sealed = a.Slot.Sealed.Round(0).UTC() // as a database would return it
-	return write(ctx, c, "AbsorbSlot", func(t tx) (catalog.Absorbed, error) { return t.absorb(&a) })
+	return write(ctx, c, "AbsorbSlot", func(t tx) (all catalog.Absorbed, _ error) {
+		for _, slot := range a.All() {
+			slot := *slot
+			slot.Slot.Sealed = slot.Slot.Sealed.Round(0).UTC() // as a database would return it
+			done, err := t.absorb(&slot)
+			if err != nil {
+				return done, err
+			}
+			if done.Already {
+				return done, nil
+			}
+			all = catalog.Absorbed{Chain: done.Chain, Inserted: all.Inserted + done.Inserted, Dead: all.Dead + done.Dead}
+		}
+		return all, nil
+	})
 }
 
 func (t tx) absorb(a *catalog.Absorb) (catalog.Absorbed, error) {

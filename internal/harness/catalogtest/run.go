@@ -26,6 +26,8 @@ func Run(t *testing.T, open Open) {
 		{"AcquireRace", testAcquireRace},
 		{"Absorb", testAbsorb},
 		{"AbsorbGuards", testAbsorbGuards},
+		{"AbsorbFollowing", testAbsorbFollowing},
+		{"AbsorbFollowingGuards", testAbsorbFollowingGuards},
 		{"AbsorbAgain", testAbsorbAgain},
 		{"AbsorbInvalid", testAbsorbInvalid},
 		{"AbsorbVoid", testAbsorbVoid},

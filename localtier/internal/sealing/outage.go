@@ -2,7 +2,7 @@ package sealing
 
 import "time"
 
-// Each stored slot takes a transaction once the catalog returns, and reads wait for all of them. So seals become
+// Each stored slot has to be absorbed once the catalog returns, and reads wait for all of them. So seals become
 // less frequent as an outage lasts. Three minutes then leave about 230 slots, instead of 720.
 const (
 	intervalPerStoredSlot = 10 * time.Millisecond
