@@ -44,30 +44,32 @@ func (a *app) clientConfig(caller *callerFlags) (client.Config, error) {
 	}
 	t := http.DefaultTransport.(*http.Transport).Clone()
 	t.MaxIdleConnsPerHost = idleConnections
-	clear := ""
-	if isTerminal(a.err) {
-		clear = "\r\x1b[K" // a progress bar may stand on the line
-	}
 	cfg := a.clientWarnings()
 	cfg.HTTP = &http.Client{Transport: unsent{hintTransport{me.transport(t), a.hint}}}
 	cfg.Token, cfg.Patience, cfg.PartitionTxn = me.token, commandPatience, httpapi.ExplicitTxn
-	cfg.OnRetry = func(op string, err error) {
-		if isOverQuota(err) && a.warnedOverQuota.Swap(true) {
-			return // a long command waits for its token's limit after every batch
-		}
-		fmt.Fprintf(a.err, "%sstrandline: %s: retrying: %s\n", clear, op, printable.Text(err.Error()))
-	}
 	return cfg, nil
 }
 
 // clientWarnings has the callbacks by which a client warns the user, with or without a server.
 func (a *app) clientWarnings() client.Config {
 	return client.Config{
+		OnRetry:           a.warnRetry,
 		OnLongerRetention: a.warnLongerRetention,
 		OnNoSeverity:      func(string) { a.warnNoSeverity() },
 		OnUncertain:       func(string) { a.warnUncertain() },
 		OnOpenTransaction: func(string) { a.warnIncomplete(errStoppedAtTransaction) },
 	}
+}
+
+func (a *app) warnRetry(op string, err error) {
+	if isOverQuota(err) && a.warnedOverQuota.Swap(true) {
+		return // a long command waits for its token's limit after every batch
+	}
+	clear := ""
+	if isTerminal(a.err) {
+		clear = "\r\x1b[K" // the line may have a progress bar
+	}
+	fmt.Fprintf(a.err, "%sstrandline: %s: retrying: %s\n", clear, op, printable.Text(err.Error()))
 }
 
 func isOverQuota(err error) bool {

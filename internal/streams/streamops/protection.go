@@ -185,7 +185,7 @@ func protectedPrefix(prefix string) error {
 }
 
 func uncheckedProtection(cause error) error {
-	return fmt.Errorf("nothing was deleted, because the deletion protection could not be checked: %w", cause)
+	return fmt.Errorf("check the deletion protection: %w", cause)
 }
 
 // CheckOutside returns ErrProtected if a stream has one of the protected prefixes.
