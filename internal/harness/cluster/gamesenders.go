@@ -26,10 +26,13 @@ const (
 	senderPrefix = "sent/"
 	// senderPace is a sender's longest pause between two appends.
 	senderPace = 400 * time.Millisecond
+	// notablePause is the shortest one that the log of events shows.
+	notablePause = 2 * time.Second
 	// exportTimeout is the default of OpenTelemetry's SDKs.
 	exportTimeout = 10 * time.Second
 
 	markedRowsRead = "marked rows read"
+	otlpSender     = "OTLP"
 )
 
 // rowMark matches what identifies a sender's row, in any encoding of its payload.
@@ -42,6 +45,8 @@ type senders struct {
 
 	mu     sync.Mutex // all below, and the progress of each sender
 	copies map[string]int
+	// resent has the rows of OTLP requests that had to be retried. OTLP has no key, so they may be stored twice.
+	resent map[string]bool
 }
 
 // sender has one append in flight, and retries it through the next writer until it is acknowledged.
@@ -55,10 +60,10 @@ type sender struct {
 	longestPause   time.Duration
 }
 
-func senderKinds() []string { return []string{"HTTP", "Many streams", "OTLP", "Go client"} }
+func senderKinds() []string { return []string{"HTTP", "Many streams", otlpSender, "Go client"} }
 
 func (g *gameDay) startSenders() *senders {
-	s := &senders{gameDay: g, copies: map[string]int{}}
+	s := &senders{gameDay: g, copies: map[string]int{}, resent: map[string]bool{}}
 	for i, attempt := range []func(*host, int) ([]string, error){s.postRows, s.postToNewStreams, s.postLogs, s.appendWithNewClient} {
 		x := &sender{kind: senderKinds()[i], attempt: attempt, lastAck: time.Now()}
 		s.all = append(s.all, x)
@@ -84,10 +89,16 @@ func (s *senders) note(x *sender, marks []string, err error) {
 	defer s.mu.Unlock()
 	if err != nil {
 		x.failures++
+		for _, mark := range marks {
+			s.resent[mark] = x.kind == otlpSender
+		}
 		s.event("  an attempt of the sender %s fails: %.300v", x.kind, err)
 		return
 	}
 	x.acks++
+	if pause := time.Since(x.lastAck); pause > notablePause {
+		s.event("  the sender %s resumes after %.1f s", x.kind, pause.Seconds())
+	}
 	x.longestPause, x.lastAck = max(x.longestPause, time.Since(x.lastAck)), time.Now()
 	for _, mark := range marks {
 		s.copies[mark] = 0
@@ -232,7 +243,7 @@ func (s *senders) endRound() (pauses []time.Duration, failures int) {
 	return pauses, failures
 }
 
-// judge stops the senders, and requires each acknowledged row exactly once.
+// judge stops the senders, and requires each acknowledged row exactly once, apart from those in resent.
 func (s *senders) judge() {
 	s.stopLoad()
 	s.clients.Wait()
@@ -241,7 +252,7 @@ func (s *senders) judge() {
 		s.add(markedRowsRead, 1)
 	}
 	for mark, n := range s.copies {
-		if n != 1 {
+		if storedAgain := n == 2 && s.resent[mark]; n != 1 && !storedAgain {
 			s.complain("the acknowledged row %q is stored %d times", mark, n)
 		}
 	}

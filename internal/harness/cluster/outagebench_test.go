@@ -67,6 +67,11 @@ func (s *senders) measure(e gameEvent) []string {
 	s.endRound()
 	o := s.playRound(p)
 	watching.Wait()
+	for _, p := range o.pauses {
+		if p.stage == acknowledged && p.length() > notablePause {
+			s.event("  partition %d had no acknowledgement for %.1f s from %s", p.partition, p.length().Seconds(), p.from.Format("15:04:05.000"))
+		}
+	}
 	pauses, failures := s.endRound()
 	cells := []string{"`" + e.name + "`", secondsCell(s.outages.cover(o.period)), secondsCell(o.longestPause(acknowledged))}
 	for _, d := range pauses {
@@ -90,6 +95,7 @@ func (s *senders) timeUntilCurrent() time.Duration {
 			if !current {
 				return fmt.Errorf("%s does not return the row %s", writer.name, mark)
 			}
+			s.event("  %s returns the row %s", writer.name, mark)
 		}
 		return nil
 	})

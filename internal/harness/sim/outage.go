@@ -20,7 +20,9 @@ func (o *outage) affects(c *call) bool {
 	if c.p.immune || !strings.HasPrefix(c.what, "cat ") {
 		return false
 	}
-	return (o.role == "" || o.role == c.p.name) && strings.HasPrefix(c.what[len("cat "):], o.verb) && time.Now().Before(o.end)
+	ofProcess := o.role == "" || o.role == c.p.name
+	ofOperation := strings.HasPrefix(c.what[len("cat "):], o.verb)
+	return ofProcess && ofOperation && time.Now().Before(o.end)
 }
 
 // cutOff begins an outage. It may overlap others.

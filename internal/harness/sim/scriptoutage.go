@@ -53,7 +53,7 @@ func (s *script) store(p *process, slots int) *process {
 // disconnectedOwner returns w1 with one absorbed slot.
 func (s *script) disconnectedOwner() *process { return s.disconnect(s.publish(s.spawn("w1")), "") }
 
-// appendBriefly gives up after a second. The rules check an acknowledgement.
+// appendBriefly times out after a second. The rules check an acknowledgement.
 func (s *script) appendBriefly(p *process) {
 	ctx, cancel := context.WithTimeout(p.ctx, time.Second)
 	defer cancel()
