@@ -36,9 +36,11 @@ RACE = GORACE='$(RACE_OPTIONS)' $(GOTEST) $(RACE_FLAGS) -skip '$(NO_RACE_TESTS)'
 RACE_SHORT_PKGS = ./localtier/... ./internal/broker ./internal/chainread ./internal/kafka ./internal/kafka/groups/... ./internal/kafka/transactions \
 	./internal/kafka/stored/partitions ./internal/httpapi ./internal/otlp ./internal/streams/... ./internal/mirror/... ./internal/assign \
 	./internal/server/access ./internal/server/memlimit ./internal/objcache/... ./internal/base/... ./coldload ./objstore ./client .
-LARGE_TESTS = GroupWritePagesInAnyOrder
+# These take too long with the race detector. CI runs them without it, and the release check with it.
+LARGE_TESTS = GroupWritePagesInAnyOrder CallersThatWaitSkipTheWindow ACLRequestsRoundTrip EveryRequestNeedsWhatItDeclares \
+	OtherFormsOfRequestsFollowACLs LoginWithPassword GRPCErrors EveryRouteChargesItsBody LongLinesWithEveryByteAtEveryOffset
 
-.PHONY: help build image release tools test test-long test-cluster test-disk test-part test-postgres test-packages test-rest test-sim test-sim-long checks release-check compile race race-compile race-short
+.PHONY: help build image release tools test test-long test-cluster test-disk test-part test-postgres test-packages test-rest test-sim test-sim-long checks release-check compile race race-short
 .PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-kafka bench-gameday bench-outage bench-check manifests deploy-check kafka-check verifycopy-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
@@ -63,7 +65,7 @@ test: ## the quick tests, which need only Go
 
 # Lint comes last, because it keeps every core busy once the other stages have ended.
 checks: ## everything that CI runs after make test
-	@tools/stages tools test-cluster test-rest -- race-compile test-sim-long test-sim lint
+	@tools/stages tools test-cluster test-rest -- test-sim-long test-sim lint
 
 # The stages after + mostly wait, or use one core.
 test-rest:
@@ -106,10 +108,6 @@ race: ## in full and with the race detector, the tests of PKGS that run the prod
 # Fills the build cache for make test, while .ci/run installs packages.
 compile:
 	GOGC=400 $(GO) list -export -test ./... >/dev/null
-
-# Fills the build cache for race-short, with the CPU time that test-cluster leaves.
-race-compile:
-	GOGC=400 $(GO) list -export -test $(RACE_FLAGS) $(RACE_SHORT_PKGS) >/dev/null
 
 # It computes all the time, and in CI shares the cores with other stages, so fewer packages run at once.
 race-short: NO_RACE_TESTS := $(NO_RACE_TESTS)$(subst $() ,,$(LARGE_TESTS:%=|^Test%$$))

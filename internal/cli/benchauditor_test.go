@@ -6,14 +6,13 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/selftest/auditbench"
 )
 
 // TestBenchAuditor: one part, as a table and as JSON; nothing is left.
 func TestBenchAuditor(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs a benchmark")
-	}
+	effort.Large(t)
 	t.Parallel()
 	dir, catalogs := t.TempDir(), t.TempDir()
 	args := []string{

@@ -10,12 +10,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/strandline/strandline/internal/harness/browsertest"
+	"github.com/strandline/strandline/internal/harness/effort"
 )
 
 // labelsFit is true if no label of the treemap is cut off.
 const labelsFit = `[...document.querySelectorAll(".cell b")].every((b) => b.scrollWidth <= b.clientWidth && b.offsetHeight < b.parentElement.offsetHeight)`
 
 func TestConsoleWithManyStreams(t *testing.T) {
+	effort.Large(t)
 	t.Parallel()
 	tab := browsertest.Start(t)
 	up := startUp(t, t.TempDir(), "--shards", "1", "--segment-age", "1h")

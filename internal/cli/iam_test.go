@@ -12,6 +12,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/realstore"
 )
 
@@ -48,6 +49,7 @@ func assumeRole(t *testing.T, s *realstore.Server, bucket, role string) *minio.C
 }
 
 func TestIAMPolicies(t *testing.T) {
+	effort.Sweep(t)
 	s := realstore.Own(t, realstore.KindMinio, false)
 	t.Run("allow the life cycle", func(t *testing.T) { lifeCycleUnderPolicies(t, s) })
 	t.Run("allow a backup and its restore", func(t *testing.T) { backupUnderPolicies(t, s) })

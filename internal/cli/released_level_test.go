@@ -38,6 +38,9 @@ func TestReleasedDataSurvivesACrashInItsMigration(t *testing.T) {
 	for _, release := range releases(t) {
 		for _, engine := range []string{"sqlite", "postgres"} {
 			t.Run(release+"/"+engine, func(t *testing.T) {
+				if release != firstWithBackups { // the last release whose data needs a migration
+					effort.Sweep(t)
+				}
 				t.Parallel()
 				writes := 0
 				for crashAndRecover(t, release, engine, writes) {

@@ -248,7 +248,7 @@ func (c *cleaning) removeWith(step int, event func() error) (reached bool, _ err
 }
 
 func TestRemovalIsKilledAtEveryStep(t *testing.T) {
-	effort.Long(t)
+	effort.Sweep(t)
 	t.Parallel()
 	onEachFile(t, func(t *testing.T, start func() *cleaning) {
 		killed := errors.New("killed")

@@ -22,7 +22,7 @@ import (
 const checkpointName = stateDir + "part-0001-of-0001.checkpoint"
 
 func TestKillAtEveryStep(t *testing.T) {
-	effort.Long(t)
+	effort.Sweep(t)
 	t.Parallel()
 	sweep := func(_ *testing.T, newSite func() *site) {
 		for step, reached := 1, true; reached; step++ {

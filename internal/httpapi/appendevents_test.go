@@ -133,7 +133,7 @@ func TestKeyFieldStoresEventsWithUnusableFields(t *testing.T) {
 }
 
 func TestKeyFieldSplitsWideBatchesAndIsSafeToRetry(t *testing.T) {
-	effort.Long(t)
+	effort.Large(t)
 	t.Parallel()
 	const streams = 2*maxAppends + 1
 	a, b := newPeerPair(t)

@@ -106,7 +106,7 @@ func TestProducersOfAForwardedRequestShareAnEntry(t *testing.T) {
 }
 
 func TestGoClientStaysFarFromTheLimit(t *testing.T) {
-	effort.Long(t)
+	effort.Large(t)
 	t.Parallel()
 	rowsFor := func(from, to int) map[string][]segment.Row {
 		rows := map[string][]segment.Row{}

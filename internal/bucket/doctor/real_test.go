@@ -17,6 +17,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/lifecycle"
 
 	"github.com/strandline/strandline/internal/bucket/doctor"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/harness/faultstore"
 	"github.com/strandline/strandline/internal/harness/realstore"
 	"github.com/strandline/strandline/objstore"
@@ -235,6 +236,7 @@ func expiring(prefix string) *lifecycle.Configuration {
 // TestRealPermissions: with temporary credentials that lack one action each, a real server
 // denies it, and the doctor names it.
 func TestRealPermissions(t *testing.T) {
+	effort.Sweep(t)
 	s := realstore.Minio(t)
 	for _, action := range []string{
 		"s3:PutObject", "s3:GetObject", "s3:ListBucket", "s3:DeleteObject", "s3:AbortMultipartUpload",

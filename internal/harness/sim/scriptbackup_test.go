@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/internal/harness/effort"
 	"github.com/strandline/strandline/internal/recovery/backup"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/objstore"
@@ -34,9 +35,7 @@ func playBackup(t *testing.T, seed uint64, tune func(*Config)) {
 }
 
 func TestWorkBeforeEachStepOfARound(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs about a hundred scripts")
-	}
+	effort.Sweep(t)
 	for _, c := range []struct {
 		name    string
 		tune    func(roundStep, func(*backupScript)) func(*Config)
