@@ -108,6 +108,9 @@ func (s *storer) noteAbsorbed(slots int, took time.Duration) {
 	s.progress.mu.Lock()
 	defer s.progress.mu.Unlock()
 	s.absorbs += slots
+	if slots > 1 { // appends must not wait for as long as a transaction of the catch-up takes
+		return
+	}
 	s.usualAbsorb, s.lastAbsorb = min(took, s.lastAbsorb, maxUsualAbsorb), took
 }
 

@@ -62,7 +62,7 @@ func next(ctx context.Context, cat Catalog, footers *readAhead, row catalog.Chai
 	var got catalog.Absorbed
 	standing, err := footers.read(ctx, row.AbsorbedEnd)
 	if err == nil {
-		got, err = Commit(ctx, cat, b, standing, who, footers.following(row.AbsorbedEnd)...)
+		got, err = commitWithFollowing(ctx, cat, footers, standing, who)
 	}
 	var found *Finding
 	switch {
@@ -97,6 +97,17 @@ func next(ctx context.Context, cat Catalog, footers *readAhead, row catalog.Chai
 		return false, errors.Join(err, rerr)
 	}
 	return false, err
+}
+
+// commitWithFollowing also absorbs the slots that were read ahead.
+func commitWithFollowing(ctx context.Context, cat Catalog, footers *readAhead, s Standing, who Caller) (catalog.Absorbed, error) {
+	following := footers.following(s.Footer.Slot.ID)
+	for _, next := range following {
+		if err := Copies(ctx, cat, footers.bucket, next.Key); err != nil {
+			return catalog.Absorbed{}, err
+		}
+	}
+	return Commit(ctx, cat, footers.bucket, s, who, following...)
 }
 
 // overtakenFence reports whether the next slot is the fence of a term that a later one replaced

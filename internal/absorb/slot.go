@@ -29,16 +29,14 @@ func Slot(ctx context.Context, cat Catalog, b Bucket, c segment.Chain, id segmen
 	return Commit(ctx, cat, b, standing, who)
 }
 
-// Commit absorbs a slot whose footer is known. following may have the next slots, in order. As many of them
-// as possible share its transaction, and the result's chain row shows how many.
+// Commit absorbs a slot whose footer is known. following may have the next slots, in order, after their Copies.
+// As many of them as possible share its transaction, and the result's chain row shows how many.
 func Commit(ctx context.Context, cat Catalog, b Bucket, s Standing, who Caller, following ...Standing) (catalog.Absorbed, error) {
 	if err := Copies(ctx, cat, b, s.Key); err != nil {
 		return catalog.Absorbed{}, err
 	}
 	a := FromFooter(s.Footer, b, s.Key, s.Info.Size, who)
-	if err := addFollowing(ctx, cat, b, &a, following); err != nil {
-		return catalog.Absorbed{}, err
-	}
+	addFollowing(&a, b, following)
 	// A crash here leaves a slot that stands and is not absorbed: the next owner, or
 	// the auditor after the lease's end, comes by here again.
 	done, err := cat.AbsorbSlot(ctx, a)
@@ -57,20 +55,16 @@ const (
 	maxRefs      = 4096
 )
 
-func addFollowing(ctx context.Context, cat Catalog, b Bucket, a *catalog.Absorb, following []Standing) error {
+func addFollowing(a *catalog.Absorb, b Bucket, following []Standing) {
 	previous, refs := *a, len(a.Refs)
 	for _, s := range following[:min(len(following), MaxFollowing)] {
 		next := FromFooter(s.Footer, b, s.Key, s.Info.Size, Caller{Owner: a.CallerOwner, Term: a.CallerTerm})
 		refs += len(next.Refs)
 		if refs > maxRefs || !next.Continues(&previous) {
-			break
-		}
-		if err := Copies(ctx, cat, b, s.Key); err != nil {
-			return err
+			return
 		}
 		a.Following, previous = append(a.Following, next), next
 	}
-	return nil
 }
 
 // explain turns a failed guard into a *Finding if the slot stands at absorbed_end

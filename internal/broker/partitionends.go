@@ -20,6 +20,7 @@ func (b *Broker) UnconfirmedEnds(ctx context.Context, streams []string) (map[str
 	}
 	var elsewhere []catalog.ChainRow
 	var streamsOf [][]string
+	only := map[segment.Chain]string{}
 	for i := range rows {
 		row, log := &rows[i], b.LogOf(rows[i].Chain)
 		if row.Closed {
@@ -32,13 +33,12 @@ func (b *Broker) UnconfirmedEnds(ctx context.Context, streams []string) (map[str
 		if err != nil {
 			return nil, err
 		}
+		if len(own) == 1 {
+			only[row.Chain] = own[0]
+		}
 		if len(own) > 0 {
 			elsewhere, streamsOf = append(elsewhere, *row), append(streamsOf, own)
 		}
-	}
-	only := ""
-	if len(streams) == 1 {
-		only = streams[0]
 	}
 	for i, err := range b.rows.ConfirmEnds(ctx, elsewhere, only) {
 		if err == nil {

@@ -77,8 +77,10 @@ type prefixFollower struct {
 
 	mustReach segment.Epoch // the newest epoch in which a tail has counted rows
 
-	failingSince, retried time.Time // of the last outage
-	sendFailed            bool      // the position is past rows that the caller may lack
+	failingSince time.Time // when the last outage began
+	retried      time.Time // when the reads last began again
+	workedUntil  time.Time // when the shard that failed last had made progress
+	sendFailed   bool      // the position is past rows that the caller may lack
 }
 
 func startOfEpoch(top *catalog.Topology) *streamops.Receipt {
@@ -267,14 +269,17 @@ func (f *prefixFollower) readEpochs(ctx context.Context) error {
 	return nil
 }
 
+// recoveredAfter is how long a failed shard must be readable again for its outage to be over. The rows of
+// other shards do not count, or they would hide that this one delivers none.
+const recoveredAfter = 10 * time.Second
+
 // awaitRetry returns the failure, unless a follow is to outlast it as the follow of a stream does.
 func (f *prefixFollower) awaitRetry(ctx context.Context, failure error) error {
 	mayRetry := f.options.waits && !f.sendFailed && ctx.Err() == nil
 	if !mayRetry || !chainread.IsOutage(failure) {
 		return failure
 	}
-	// An attempt that has sent rows, or has lasted that long, did not meet the same outage.
-	if f.failingSince.IsZero() || time.Since(f.retried) > feed.Patience {
+	if isNewOutage := f.failingSince.IsZero() || f.workedUntil.Sub(f.retried) > recoveredAfter; isNewOutage {
 		f.failingSince = time.Now()
 	}
 	if time.Since(f.failingSince) > feed.Patience {
@@ -301,6 +306,7 @@ func (f *prefixFollower) readEpoch(ctx context.Context) (finished bool, _ error)
 		ends := map[tailEnd]int{}
 		for _, q := range f.queues.inOrder() {
 			if q.seen.err != nil {
+				f.workedUntil = q.seen.passedAt
 				return false, fmt.Errorf("read shard %d: %w", q.chain.Shard, q.seen.err)
 			}
 			ends[q.seen.end]++
@@ -359,7 +365,6 @@ func (f *prefixFollower) sendQueued(ctx context.Context) (hadRows bool, _ error)
 	for _, some := range rows {
 		f.left -= len(some)
 	}
-	f.failingSince = time.Time{}
 	return true, f.flush(rows)
 }
 

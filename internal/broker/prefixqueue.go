@@ -66,12 +66,13 @@ type prefixQueue struct {
 }
 
 type queueState struct {
-	pages   []queuePage
-	passed  streamops.ShardPosition // follows all pages
-	end     tailEnd
-	err     error
-	skipped bool
-	stopped bool
+	pages    []queuePage
+	passed   streamops.ShardPosition // follows all pages
+	passedAt time.Time
+	end      tailEnd
+	err      error
+	skipped  bool
+	stopped  bool
 }
 
 // queuePage has rows of one history.
@@ -279,7 +280,8 @@ func (q *prefixQueue) passed(ctx context.Context, at streamops.ShardPosition) er
 	page := q.filling
 	q.filling, page.end, page.queued = queuePage{}, at, time.Now()
 	q.all.locked(func() {
-		if q.state.passed = at; len(page.rows) > 0 && !q.state.stopped {
+		q.state.passed, q.state.passedAt = at, page.queued
+		if len(page.rows) > 0 && !q.state.stopped {
 			q.state.pages = append(q.state.pages, page)
 			q.all.countLocked(page.bytes)
 		}

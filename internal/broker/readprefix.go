@@ -201,7 +201,7 @@ func (r *prefixRead) run(ctx context.Context) error {
 func (r *prefixRead) confirmEnds(ctx context.Context, chains []catalog.ChainRow) {
 	others := slices.DeleteFunc(slices.Clone(chains), func(row catalog.ChainRow) bool { return r.session.Owns(row.Chain) })
 	r.confirmed = map[segment.Chain]bool{}
-	for i, err := range r.view.ConfirmEnds(ctx, others, "") {
+	for i, err := range r.view.ConfirmEnds(ctx, others, nil) {
 		r.confirmed[others[i].Chain] = err == nil
 	}
 }

@@ -92,7 +92,7 @@ func (s *Session) confirmPublished(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, err := range s.rows.ConfirmEnds(ctx, rows, "") {
+	for _, err := range s.rows.ConfirmEnds(ctx, rows, nil) {
 		if err := chainread.UnlessUnchecked(err); err != nil {
 			return err
 		}

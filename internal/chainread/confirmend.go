@@ -58,8 +58,8 @@ func (r *Reader) ConfirmEnd(ctx context.Context, row *catalog.ChainRow, stream s
 // ownersStore reports whether any owner can have acknowledged a slot that the catalog lacks.
 func (r *Reader) ownersStore() bool { return r.Catalog.Server().Separate() && !r.Indexed }
 
-// ConfirmEnds is ConfirmEnd for several chains, concurrently. The results are in the order of the rows.
-func (r *Reader) ConfirmEnds(ctx context.Context, rows []catalog.ChainRow, stream string) []error {
+// ConfirmEnds is ConfirmEnd for several chains, concurrently. onlyStream may be nil. The results are in the order of the rows.
+func (r *Reader) ConfirmEnds(ctx context.Context, rows []catalog.ChainRow, onlyStream map[segment.Chain]string) []error {
 	errs := make([]error, len(rows))
 	if !r.ownersStore() {
 		return errs
@@ -68,7 +68,7 @@ func (r *Reader) ConfirmEnds(ctx context.Context, rows []catalog.ChainRow, strea
 	probes.SetLimit(probesAtOnce)
 	for i := range rows {
 		probes.Go(func() error {
-			errs[i] = r.ConfirmEnd(wakeup.Of(ctx).Start(ctx, rows[i].Chain.String()), &rows[i], stream)
+			errs[i] = r.ConfirmEnd(wakeup.Of(ctx).Start(ctx, rows[i].Chain.String()), &rows[i], onlyStream[rows[i].Chain])
 			return nil
 		})
 	}

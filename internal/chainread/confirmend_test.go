@@ -180,6 +180,10 @@ func TestEveryFollowOutlastsAShortOutageAndReportsALongOne(t *testing.T) {
 					down.Store(true)
 					time.Sleep(outage)
 					down.Store(false)
+					time.Sleep(time.Minute)
+					down.Store(true) // the time of the first outage does not count towards this one
+					time.Sleep(20 * time.Second)
+					down.Store(false)
 					d.publish("b")
 				})
 				for row, err := range kind.read(t.Context(), reader.As(broker.Caller{})) {

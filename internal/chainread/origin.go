@@ -166,7 +166,7 @@ func (r *Reader) OriginsOf(ctx context.Context, rows []catalog.ChainRow) []Origi
 			needEnd[i] = catalog.ChainRow{} // its owner is needed anyway
 		}
 	}
-	for i, err := range r.ConfirmEnds(ctx, needEnd, "") {
+	for i, err := range r.ConfirmEnds(ctx, needEnd, nil) {
 		origins[i].noteEnd(err)
 	}
 	return origins

@@ -11,6 +11,7 @@ import (
 	"math/rand/v2"
 	"os/exec"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -80,7 +81,7 @@ func (s *senders) measure(e gameEvent) []string {
 	return append(cells, fmt.Sprint(failures), sdkLoss, secondsCell(untilCurrent), secondsCell(untilTakeover), fmt.Sprint(o.moves))
 }
 
-// timeUntilCurrent ends when the catalog and the bucket alone return the last acknowledged row of each shard.
+// timeUntilCurrent ends when the catalog and the bucket alone return the last acknowledged row of each shard, or a later one.
 func (s *senders) timeUntilCurrent() time.Duration {
 	began := time.Now()
 	s.mu.Lock()
@@ -89,8 +90,8 @@ func (s *senders) timeUntilCurrent() time.Duration {
 	_, err := s.onEveryShard("http", last, func(stream, mark string) error {
 		for _, writer := range s.brokers {
 			current := s.within(patience, 100*time.Millisecond, func() bool {
-				rows, _ := s.readHTTP(writer.url, stream, "?published=true") // it may fail until then
-				return slices.ContainsFunc(rows, func(x row) bool { return x.payload == mark })
+				rows, _ := s.readHTTP(writer.url, stream, "?published=true&tail=1") // it may fail until then
+				return slices.ContainsFunc(rows, func(x row) bool { return numberOf(x.payload) >= last })
 			})
 			if !current {
 				return fmt.Errorf("%s does not return the row %s", writer.name, mark)
@@ -101,6 +102,12 @@ func (s *senders) timeUntilCurrent() time.Duration {
 	})
 	s.must(err)
 	return time.Since(began)
+}
+
+// numberOf returns the argument n of markOf, or 0.
+func numberOf(mark string) int {
+	n, _ := strconv.Atoi(strings.TrimSuffix(mark[strings.LastIndexByte(mark, '-')+1:], "#"))
+	return n
 }
 
 func (g *gameDay) timeUntilReplaced(victim *host) time.Duration {
