@@ -51,7 +51,7 @@ type storer struct {
 
 	// The progress lock guards these.
 	stuckAt     segment.ID // the publisher is waiting for the catalog until this segment is absorbed
-	absorbs     int        // since a slot was last stored
+	absorbs     int        // of slots, not yet offset by stored ones
 	lastAbsorb  time.Duration
 	usualAbsorb time.Duration // the shorter of the last two, because one may have waited out an outage
 }
@@ -107,7 +107,7 @@ func (s *storer) noteStuck(id segment.ID) {
 func (s *storer) noteAbsorbed(slots int, took time.Duration) {
 	s.progress.mu.Lock()
 	defer s.progress.mu.Unlock()
-	s.absorbs += slots
+	s.absorbs = min(s.absorbs+slots, max(slots, absorbsPerStore))
 	if slots > 1 { // appends must not wait for as long as a transaction of the catch-up takes
 		return
 	}
@@ -232,7 +232,7 @@ func (s *storer) markStored(seg wal.SealedSegment, slot *placed) (_ absorb.Stand
 	if p.placed[seg.ID] != slot { // it was absorbed or voided meanwhile
 		return absorb.Standing{}, 0, false
 	}
-	s.absorbs = 0
+	s.absorbs = max(s.absorbs-absorbsPerStore, 0)
 	standing := slot.standing
 	p.addStored(seg, slot)
 	p.broadcast()
