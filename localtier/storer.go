@@ -108,7 +108,9 @@ func (s *storer) noteAbsorbed(slots int, took time.Duration) {
 	s.progress.mu.Lock()
 	defer s.progress.mu.Unlock()
 	s.absorbs = min(s.absorbs+slots, max(slots, absorbsPerStore))
-	if slots > 1 { // appends must not wait for as long as a transaction of the catch-up takes
+	// Appends must not wait for as long as a large transaction takes. Near the end of a catch-up they have to,
+	// or a slow catalog would never finish it.
+	if left := int(s.progress.stored-s.progress.absorbed) - slots; slots > 1 && left > 2*slots {
 		return
 	}
 	s.usualAbsorb, s.lastAbsorb = min(took, s.lastAbsorb, maxUsualAbsorb), took

@@ -175,19 +175,21 @@ func TestStoringEndsWithTheLease(t *testing.T) {
 }
 
 func TestASlowCatalogCatchesUp(t *testing.T) {
-	withOutages(t, func(f *fleet) {
-		var db separateCatalog
-		a := f.start("a", db.connect)
-		a.noCatalog.Store(true)
-		rows := f.putFor(a, 10*time.Second, AckShared)
-		db.absorbTime.Store(int64(time.Second)) // slower than slots can be stored
-		a.noCatalog.Store(false)
-		rows += f.putFor(a, 3*time.Minute, AckShared)
-		if stored := a.Status()[0].StoredSlots; stored > 1 {
-			f.Errorf("%d slots are still waiting", stored)
-		}
-		f.expectRows(rows, 0, a)
-	})
+	for _, absorbTime := range []time.Duration{600 * time.Millisecond, time.Second, 1200 * time.Millisecond} { // slower than slots can be stored
+		withOutages(t, func(f *fleet) {
+			var db separateCatalog
+			a := f.start("a", db.connect)
+			a.noCatalog.Store(true)
+			rows := f.putFor(a, 10*time.Second, AckShared)
+			db.absorbTime.Store(int64(absorbTime))
+			a.noCatalog.Store(false)
+			rows += f.putFor(a, time.Minute, AckShared)
+			if stored := a.Status()[0].StoredSlots; stored > 1 {
+				f.Errorf("with absorbs of %v, %d slots are still waiting", absorbTime, stored)
+			}
+			f.expectRows(rows, 0, a)
+		})
+	}
 }
 
 // The successor's requests are so slow that it would lose every race for the fence.
