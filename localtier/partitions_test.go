@@ -310,7 +310,7 @@ func TestPartitionReturnsOffsetsAfterAFullDisk(t *testing.T) {
 		w := f.start("a", stealing, func(o *Options) { o.Config.WAL.FS = disk })
 		producesAt(f.T, w.Writer, sequenced(0, 0, "a"), 0)
 		time.Sleep(time.Second)
-		disk.SetFree(0)
+		disk.KeepFull()
 		brief, cancel := context.WithTimeout(f.Context(), time.Second)
 		defer cancel()
 		if _, err := produceBatch(brief, w.Writer, sequenced(0, 1, strings.Repeat("x", 1<<16))); !errors.Is(err, ErrDiskFull) || errors.Is(err, topic.ErrUncertain) {

@@ -389,7 +389,7 @@ func TestProducersAgainstModel(t *testing.T) {
 			clock.advance(2 * stallPause)
 			continue
 		}
-		disk.SetFree(0)
+		disk.KeepFull()
 		close(diskFull[n-1])
 		eventually(t, s, "a write is taken back", func() bool {
 			clock.advance(2 * stallPause) // one who heard of the last failure late may have stalled all again

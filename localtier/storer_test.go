@@ -8,7 +8,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -290,21 +289,12 @@ func TestARestartOnAFullDiskServesReads(t *testing.T) {
 		a := f.start("a", separately, onDisk)
 		noError(f.T, a.putWithin("s", AckShared))
 		noError(f.T, a.Close(f.Context()))
-		disk.SetFree(0)
-		created := map[string]bool{}
-		disk.Inject(func(op powercut.Op) error { // the disk stays full, whichever files the writer deletes
-			created[op.Path] = created[op.Path] || op.Kind == powercut.KindCreate
-			if op.Kind == powercut.KindWrite && created[op.Path] {
-				return syscall.ENOSPC
-			}
-			return nil
-		})
+		disk.KeepFull()
 		a = f.start("a", separately, onDisk)
 		if _, next, err := a.LocalShard(f.Context(), 0); err != nil || next != 2 || !a.shard(0).ownSlot.missing() {
 			f.Errorf("got rows before %d and %v, want them served without a slot of the term", next, err)
 		}
 		disk.SetFree(-1)
-		disk.Inject(nil)
 		time.Sleep(2 * pressureLook)
 		if row := f.chainRow(); row.LastTerm != row.Term {
 			f.Errorf("the chain has no slot of the term after space was freed: %+v", row)

@@ -110,7 +110,14 @@ func (f *FS) PowerOffAfter(n int) {
 func (f *FS) SetFree(n int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.free = n
+	f.free, f.staysFull = n, false
+}
+
+// KeepFull is SetFree(0), except that deleting a file frees nothing. It lasts until the next SetFree.
+func (f *FS) KeepFull() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.free, f.staysFull = 0, true
 }
 
 // Quiet keeps no log of operations, for runs that make very many.
@@ -156,7 +163,7 @@ func (f *FS) room(i *inode, off int64, n int) int {
 }
 
 func (f *FS) credit(n int64) {
-	if f.free >= 0 {
+	if f.free >= 0 && !f.staysFull {
 		f.free += n
 	}
 }

@@ -28,6 +28,8 @@ type FS struct {
 	ops    []Op
 	moves  []move // renames of directories that no SyncDir made durable yet
 	quiet  bool   // no operation log
+
+	staysFull bool // see KeepFull
 }
 
 var _ wal.FS = (*FS)(nil)
