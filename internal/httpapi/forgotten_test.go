@@ -16,20 +16,22 @@ import (
 	"github.com/strandline/strandline/segment"
 )
 
-// forget deletes a stream, tears it down and forgets it.
+// forget deletes a stream, tears it down and forgets it. No follower sees it as deleted, which would end the follow.
 func (s *site) forget(name string) {
 	s.t.Helper()
-	ctx := s.t.Context()
-	plan, err := s.cat.Plan(ctx, catalog.PlanRequest{Stream: name})
+	s.cat.forgetting.Lock()
+	defer s.cat.forgetting.Unlock()
+	ctx, cat := s.t.Context(), s.cat.Catalog
+	plan, err := cat.Plan(ctx, catalog.PlanRequest{Stream: name})
 	s.must(err)
-	deleted, err := s.cat.DeleteStream(ctx, name)
+	deleted, err := cat.DeleteStream(ctx, name)
 	s.must(err)
-	_, err = s.cat.RetireRefs(ctx, plan.Refs)
+	_, err = cat.RetireRefs(ctx, plan.Refs)
 	s.must(err)
-	teardown, err := s.cat.Marker(ctx, catalog.DutyTeardown, catalog.StreamID(deleted.ID))
+	teardown, err := cat.Marker(ctx, catalog.DutyTeardown, catalog.StreamID(deleted.ID))
 	s.must(err)
-	s.must(s.cat.Resolve(ctx, teardown.MarkerRef))
-	if n, err := forgotten.Forget(ctx, s.cat, []catalog.Stream{deleted}, forgotten.Finished); n != 1 || err != nil {
+	s.must(cat.Resolve(ctx, teardown.MarkerRef))
+	if n, err := forgotten.Forget(ctx, cat, []catalog.Stream{deleted}, forgotten.Finished); n != 1 || err != nil {
 		s.t.Fatalf("%d streams were forgotten: %v", n, err)
 	}
 }

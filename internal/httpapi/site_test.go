@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -55,12 +56,21 @@ type site struct {
 type counting struct {
 	*memory.Catalog
 	streams, chains, plans atomic.Int64
-	unregistered           atomic.Bool // Plan fails as it does while a slot is not registered
+	unregistered           atomic.Bool  // Plan fails as it does while a slot is not registered
+	forgetting             sync.RWMutex // see site.forget
 }
 
 func (c *counting) Stream(ctx context.Context, name string) (catalog.Stream, error) {
 	c.streams.Add(1)
+	c.forgetting.RLock()
+	defer c.forgetting.RUnlock()
 	return c.Catalog.Stream(ctx, name)
+}
+
+func (c *counting) FindStreams(ctx context.Context, names []string) ([]catalog.Stream, error) {
+	c.forgetting.RLock()
+	defer c.forgetting.RUnlock()
+	return c.Catalog.FindStreams(ctx, names)
 }
 
 func (c *counting) Chain(ctx context.Context, ch segment.Chain) (catalog.ChainRow, error) {
@@ -73,6 +83,8 @@ func (c *counting) Plan(ctx context.Context, r catalog.PlanRequest) (catalog.Pla
 	if c.unregistered.Load() {
 		return catalog.Plan{}, &witness.UnregisteredError{}
 	}
+	c.forgetting.RLock()
+	defer c.forgetting.RUnlock()
 	return c.Catalog.Plan(ctx, r)
 }
 
