@@ -78,7 +78,7 @@ func testAbsorbFollowingGuards(t *testing.T, open Open) {
 		"term":        func(a *catalog.Absorb) { a.Slot.Term++ },
 		"caller":      func(a *catalog.Absorb) { a.CallerOwner = UUID(8) },
 		"void":        func(a *catalog.Absorb) { a.Void = true },
-		"seqs":        func(a *catalog.Absorb) { a.Slot.First, a.Slot.Next, a.Refs = a.Slot.Next, a.Slot.Next, nil },
+		"seqs":        func(a *catalog.Absorb) { a.Slot.First, a.Refs = a.Slot.Next, nil },
 		"chunks":      func(a *catalog.Absorb) { a.Refs = nil },
 	} {
 		w := NewWorld(t, open)
