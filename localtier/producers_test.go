@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/strandline/strandline/internal/harness/powercut"
+	"github.com/strandline/strandline/localtier/wal"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -344,7 +345,10 @@ func TestProducersAgainstModel(t *testing.T) {
 	w := newWorld(t, 1)
 	disk := powercut.New()
 	clock := &handClock{t: time.Now()}
-	a := w.open("a", func(o *Options) { o.Config.WAL.FS = disk; o.Now = clock.now; o.Config.AckAfterLease = true })
+	a := w.open("a", func(o *Options) {
+		o.Config.WAL.FS, o.Now, o.Config.AckAfterLease = disk, clock.now, true
+		o.Config.WAL.Preallocate = wal.PreallocateOff // or a round of appends could fit on the full disk
+	})
 	s := a.shards[0]
 	const producers, appends, rollbacks = 16, 60, 4
 	// Each failure has appends that wait for it, so the producers cannot finish before the last one.
