@@ -233,9 +233,6 @@ func (l *Log) recycle(r *run) {
 		l.spareLists = append(l.spareLists, runLists{r.marks[:0], r.producers[:0]})
 	}
 	r.buf, r.runLists, r.consumers, r.opening = nil, runLists{}, nil, nil
-	if l.inflight == r {
-		l.inflight = nil
-	}
 }
 
 // wanted says whether a buffer is worth its memory. Under mu.
@@ -303,10 +300,7 @@ func (l *Log) timedSync(f File) error {
 // Sync returns once every append so far is durable, or says why one is not.
 func (l *Log) Sync(ctx context.Context) error {
 	l.mu.Lock()
-	last := l.inflight
-	if n := len(l.queue); n > 0 {
-		last = l.queue[n-1]
-	}
+	last := l.lastUnfinished()
 	err := l.usable()
 	if err == nil && l.stall != nil {
 		err = l.stall
@@ -320,6 +314,22 @@ func (l *Log) Sync(ctx context.Context) error {
 	}
 	_, err = Ticket{run: last}.Wait(ctx)
 	return err
+}
+
+// lastUnfinished returns the newest run whose callers have not been woken, or nil. The caller holds mu.
+func (l *Log) lastUnfinished() *run {
+	if n := len(l.queue); n > 0 {
+		return l.queue[n-1]
+	}
+	if l.inflight == nil {
+		return nil
+	}
+	select {
+	case <-l.inflight.done:
+		return nil
+	default:
+		return l.inflight
+	}
 }
 
 // hash feeds a digest, whose Write is documented to return no error.

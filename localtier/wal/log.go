@@ -75,7 +75,7 @@ type Log struct {
 	head       position   // what appenders see: queued frames counted
 	durable    position   // what the disk has; only the committer moves it
 	queue      []*run     // not yet taken by the committer
-	inflight   *run       // the last one it took and has not finished
+	inflight   *run       // the last one it took
 	spare      [][]byte   // buffers to be used again
 	idleGroups int        // in a row that left a large buffer almost empty
 	spareLists []runLists
