@@ -183,11 +183,13 @@ func needsCatalog(err error) bool {
 
 // awaitSegment returns the next segment to store and its position, or false once the storer is not needed.
 func (s *storer) awaitSegment(ctx context.Context) (wal.SealedSegment, segment.ID, bool) {
+	heldBack := false
 	for p := s.progress; ctx.Err() == nil; wakeup.Yield(ctx) {
 		p.mu.Lock()
 		stuck := s.stuckAt > p.absorbed
-		needed := p.stopped == nil && (stuck || p.stored > p.absorbed)
 		due := stuck || s.absorbs >= absorbsPerStore
+		waitedEnough := heldBack && due // the publisher would make it wait for a third absorb
+		needed := p.stopped == nil && (stuck || p.stored > p.absorbed || waitedEnough)
 		seg, at, found := p.nextToStore()
 		changed := p.changed
 		p.mu.Unlock()
@@ -197,6 +199,7 @@ func (s *storer) awaitSegment(ctx context.Context) (wal.SealedSegment, segment.I
 		if found && due && s.shard.leaseRefusal() == nil {
 			return seg, at, true
 		}
+		heldBack = found && !due
 		select {
 		case <-changed:
 		case <-s.wake:
