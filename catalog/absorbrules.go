@@ -34,7 +34,10 @@ func ValidateAbsorbs(a *Absorb) error {
 		if err := ValidateAbsorb(slot); err != nil {
 			return err
 		}
-		if i > 0 && (len(slot.Following) > 0 || !slot.Continues(slots[i-1])) {
+		if i == 0 {
+			continue
+		}
+		if nested := len(slot.Following) > 0; nested || !slot.Continues(slots[i-1]) {
 			return Invalid("AbsorbSlot", "%s does not continue %s", slot.Key, slots[i-1].Key)
 		}
 	}

@@ -68,7 +68,7 @@ func (s *shardLog) void(ctx context.Context, f *absorb.Finding) error {
 	return errAgain
 }
 
-// absorbMine is step 3 for a slot of ours that stands at absorbed_end, and for the stored slots after it.
+// absorbMine absorbs this writer's slot at the chain's next position, and the stored slots after it.
 func (s *shardLog) absorbMine(ctx context.Context, standing absorb.Standing) error {
 	following := s.progress.storedAfter(standing.Footer.Slot.UUID)
 	done, err := absorb.Commit(ctx, s.catalog, s.bucket, standing, s.caller(), following...)

@@ -211,9 +211,11 @@ func tipsAfter(slots []*catalog.Absorb) (names []string, lasts []int64) {
 			refs = append(refs, &a.Refs[i])
 		}
 	}
-	slices.SortFunc(refs, func(a, b *catalog.Ref) int {
-		return cmp.Or(cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Last, b.Last))
-	})
+	if len(slots) > 1 { // the refs of one slot are in this order
+		slices.SortFunc(refs, func(a, b *catalog.Ref) int {
+			return cmp.Or(cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Last, b.Last))
+		})
+	}
 	for i, r := range refs {
 		if isLast := i+1 == len(refs) || refs[i+1].Stream != r.Stream; isLast {
 			names, lasts = append(names, r.Stream), append(lasts, int64(r.Last))
@@ -222,9 +224,8 @@ func tipsAfter(slots []*catalog.Absorb) (names []string, lasts []int64) {
 	return names, lasts
 }
 
-// moveTips moves the tips of the streams that stand to the slots' last rows of them, in one
-// statement and in the order of their names, and returns them as they stood before. What
-// it moved in vain, because a guard fails, goes with the transaction.
+// moveTips moves the tip of each existing stream to its last row in the slots, and returns the streams as they
+// were before. It uses one statement, in the order of the names. If a guard fails later, the rollback undoes it.
 func (t *tx) moveTips(names []string, lasts []int64, row *catalog.ChainRow) (map[string]*catalog.Stream, error) {
 	out := make(map[string]*catalog.Stream, len(names))
 	// A stream stays deleted if all that comes is dead: below its live_from or the watermark.

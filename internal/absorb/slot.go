@@ -40,8 +40,9 @@ func Commit(ctx context.Context, cat Catalog, b Bucket, s Standing, who Caller, 
 	// A crash here leaves a slot that stands and is not absorbed: the next owner, or
 	// the auditor after the lease's end, comes by here again.
 	done, err := cat.AbsorbSlot(ctx, a)
-	if refused := errors.Is(err, catalog.ErrConflict) || errors.Is(err, catalog.ErrInvalid); refused && len(a.Following) > 0 {
-		return Commit(ctx, cat, b, s, who) // the refusal may be of a later slot
+	refused := errors.Is(err, catalog.ErrConflict) || errors.Is(err, catalog.ErrInvalid)
+	if refused && len(a.Following) > 0 {
+		return Commit(ctx, cat, b, s, who) // the catalog may have refused only a later slot
 	}
 	if !errors.Is(err, catalog.ErrConflict) {
 		return done, err

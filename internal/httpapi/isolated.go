@@ -71,12 +71,14 @@ func (s *server) serveIsolated(route route, next http.Handler, w http.ResponseWr
 	chain := target(session, r)
 	relayable := ownerBound(route.Route) && !isFollow(r)
 	forwarded := headerValue(r.Header, forwardHeader) == forwardDone
+	senderRetries := forwarded && (relayable || route.Scope == ScopeAppend)
+	ownedElsewhere := func() bool { return chain.Epoch == session.Epoch() && !session.Owns(chain) }
 	switch {
-	case forwarded && (relayable || route.Scope == ScopeAppend):
+	case senderRetries:
 		// The sender keeps the request until the catalog names the next owner. If a part of an append
 		// to many streams failed instead, each retry would store the other parts again.
 		s.fail(w, r, &localtier.NotOwnerError{Shard: chain.Shard})
-	case relayable && session.Forwards() && chain.Epoch == session.Epoch() && !session.Owns(chain):
+	case relayable && session.Forwards() && ownedElsewhere():
 		next.ServeHTTP(w, r) // forwarding to the last known owner needs no catalog
 	default:
 		p := isolatedProblem()
