@@ -5,7 +5,7 @@ STORE ?= file
 SEEDS ?= $(if $(filter test-sim,$@),100,2000)
 # Packages, and tests per package, that run at once. Most wait for processes, disks and leases more
 # than they compute, except under the race detector. With more than two cores: make test JOBS=16
-JOBS ?= $(if $(filter test-long test-cluster test-packages kafka-check,$@),6,4)
+JOBS ?= $(if $(filter test-long test-core test-cluster test-packages kafka-check,$@),6,4)
 
 # With -trimpath, all checkouts share Go's build cache. Tests need no debugger information.
 BUILD_GOFLAGS := $(shell $(GO) env GOFLAGS)
@@ -40,7 +40,7 @@ RACE_SHORT_PKGS = ./localtier/... ./internal/broker ./internal/chainread ./inter
 LARGE_TESTS = GroupWritePagesInAnyOrder CallersThatWaitSkipTheWindow ACLRequestsRoundTrip EveryRequestNeedsWhatItDeclares \
 	OtherFormsOfRequestsFollowACLs LoginWithPassword GRPCErrors EveryRouteChargesItsBody LongLinesWithEveryByteAtEveryOffset
 
-.PHONY: help build image release tools test test-long test-cluster test-disk test-part test-postgres test-packages test-rest test-sim test-sim-long checks release-check compile race race-short
+.PHONY: help build image release tools test test-long test-core test-cluster test-disk test-part test-postgres test-packages test-rest test-sim test-sim-long checks release-check compile race race-short
 .PHONY: lint vulncheck macos-check fmt fuzz bench bench-local bench-s3 bench-kafka bench-gameday bench-outage bench-check manifests deploy-check kafka-check verifycopy-check demo sim soak soak-real e2e clean
 
 help: ## list the targets
@@ -69,13 +69,16 @@ checks: ## everything that CI runs after make test
 
 # The stages after + mostly wait, or use one core.
 test-rest:
-	@tools/stages test-long race-short test-disk + kafka-check
+	@tools/stages test-core race-short test-disk + kafka-check
 
 release-check: ## everything that CI leaves out, resuming where this commit stopped (hours; PARTS="stores kafka ...")
 	@NO_RACE_PKGS='$(NO_RACE_PKGS)' tools/release-check $(PARTS) $(PART)
 
 # Many of these packages start servers with real deadlines, so fewer run at once.
 test-long: ## in full, the tests that make test skips or reduces, except those of clusters and the simulator
+test-core: ## test-long for the commands, the console, the writer, the auditor, PostgreSQL and MinIO
+test-core: PKGS = ./internal/cli ./catalog/postgres ./localtier ./objstore/s3store ./objstore/miniostore ./internal/auditor ./settle ./reap ./orphan .
+test-long test-core:
 	$(GOTEST) -p $$((($(JOBS) * 2 + 1) / 3)) -long $$($(GO) list -e $(PKGS) | sed -e '\|/internal/harness/cluster$$|d' -e '\|/internal/harness/sim$$|d' -e "s|^$$($(GO) list -m)|.|")
 
 # Each of these tests runs about ten processes with real deadlines, so they get the machine to themselves.

@@ -22,7 +22,7 @@ func InReleaseCheck() bool { return os.Getenv("EXHAUSTIVE") == "1" }
 // Long marks a test that takes seconds, so that make test leaves it to CI.
 func Long(t testing.TB) {
 	if testing.Short() {
-		t.Skip("left to make checks")
+		t.Skip("left to make test-long")
 	}
 }
 

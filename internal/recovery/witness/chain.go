@@ -99,7 +99,7 @@ func CheckChain(ctx context.Context, cat catalog.Catalog, store *objstore.Store,
 	if err != nil || row.Closed {
 		return t, err
 	}
-	end, err := findEnd(row.AbsorbedEnd, func(id segment.ID) (*segment.Footer, bool, error) {
+	end, err := SearchEnd(row.AbsorbedEnd, func(id segment.ID) (*segment.Footer, bool, error) {
 		footer, err := readSlot(ctx, store, c, id)
 		if footer == nil && err == nil {
 			footer = readReplicas(ctx, replicas, c, id)

@@ -27,7 +27,7 @@ func (m *Monitor) FindEnd(ctx context.Context, c segment.Chain, from segment.ID)
 	if err != nil {
 		return End{Next: from}, err
 	}
-	return findEnd(from, func(id segment.ID) (footer *segment.Footer, exists bool, _ error) {
+	return SearchEnd(from, func(id segment.ID) (footer *segment.Footer, exists bool, _ error) {
 		err := latency.Within(ctx, m.delays().ForBucket(probePatience), func(ctx context.Context) error {
 			tail, err := objread.Footer(ctx, store, slotAt(c, id))
 			footer = tail.Footer
@@ -68,8 +68,8 @@ func (m *Monitor) firstBucket(ctx context.Context, c segment.Chain) (*objstore.S
 	return set.First(), nil
 }
 
-// findEnd relies on slots being consecutive. It takes growing steps until one is missing, and then bisects.
-func findEnd(from segment.ID, read func(segment.ID) (_ *segment.Footer, exists bool, _ error)) (End, error) {
+// SearchEnd finds the end of a run of consecutive slots. It takes growing steps until one is missing, and then bisects.
+func SearchEnd(from segment.ID, read func(segment.ID) (_ *segment.Footer, exists bool, _ error)) (End, error) {
 	end := End{Next: from}
 	missing, bounded := segment.ID(0), false
 	for !bounded || end.Next < missing {

@@ -1,17 +1,18 @@
-package witness
+package witness_test
 
 import (
 	"math/bits"
 	"testing"
 
+	"github.com/strandline/strandline/internal/recovery/witness"
 	"github.com/strandline/strandline/segment"
 )
 
-func TestFindEndTakesFewRequests(t *testing.T) {
+func TestSearchEndTakesFewRequests(t *testing.T) {
 	const from = 7
 	for slots := range segment.ID(1500) {
 		requests := 0
-		end, err := findEnd(from, func(id segment.ID) (*segment.Footer, bool, error) {
+		end, err := witness.SearchEnd(from, func(id segment.ID) (*segment.Footer, bool, error) {
 			requests++
 			return &segment.Footer{Slot: &segment.Slot{ID: id}}, id < from+slots, nil
 		})
