@@ -174,7 +174,7 @@ func (a *rowCommands) appendClient(ctx context.Context, o *appendFlags, lost *lo
 		startup = o.retryFor
 	}
 	if err := a.findWriters(ctx, &o.clientFlags, startup); err != nil {
-		return nil, err
+		return nil, suggestServer(err)
 	}
 	cfg, err := a.clientConfig(&o.caller)
 	if err != nil {

@@ -26,6 +26,9 @@ func TestConsoleAndCommandsInADatabaseOutage(t *testing.T) {
 	direct := inBackground(func() (result, error) {
 		return cli(t, "", "status", "--dir", dir, "--catalog", database.DSN()), nil
 	})
+	unaddressed := inBackground(func() (result, error) {
+		return cli(t, "lost\n", "append", "s", "--dir", dir, "--catalog", database.DSN()), nil
+	})
 	run("during\n", "append", "s").want(t, exitOK)
 	eventually(t, "ready reports the outage", func() bool { return strings.Contains(run("", "ready").out, continuing) })
 
@@ -40,11 +43,13 @@ func TestConsoleAndCommandsInADatabaseOutage(t *testing.T) {
 		t.Error("the metrics say that appends have stopped")
 	}
 	tab.Open(up.url)
-	tab.See("Needs attention: 1 problem", continuing)
+	tab.See("Needs attention: 1 problem", continuing, "the shards of a stopped writer")
 	tab.Click("Streams")
 	tab.See("The database is unavailable", continuing)
 	<-direct.done
 	direct.value.want(t, exitUnavailable, "unreachable", "status --server")
+	<-unaddressed.done
+	unaddressed.value.want(t, exitUnavailable, "name one with --server")
 
 	stopOnError(t, database.Restart(t.Context()))
 	tab.Until(`!document.body.innerText.includes("The database is unavailable")`)

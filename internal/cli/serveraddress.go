@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/base/wakeup"
 	"github.com/strandline/strandline/internal/httpapi"
 	"github.com/strandline/strandline/internal/node"
@@ -95,6 +96,14 @@ func (a *app) findWriters(ctx context.Context, at *clientFlags, patience time.Du
 			return err
 		}
 	}
+}
+
+// suggestServer adds the next step for an append that could not find the writers, if the catalog is unavailable.
+func suggestServer(err error) error {
+	if errors.Is(err, catalog.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) {
+		return fmt.Errorf("%w\nRunning writers may still accept appends, so name one with --server", err)
+	}
+	return err
 }
 
 // advertisedWriters returns the comma-separated URLs of a catalog's running writers. It needs no bucket.

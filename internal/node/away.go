@@ -295,11 +295,17 @@ func (c *Config) opener(n *Node, spec ClassSpec, m Mode) func(ctx context.Contex
 		if i == 0 && !strings.HasPrefix(raw, "file:") {
 			primary = n.lastUsed.Primaries[spec.Class]
 		}
-		err = c.waiting("the store "+objstore.Shown(raw)+" to respond", func() (err error) {
+		optional := mayBeAway || primary != ""
+		prefetches := !optional && m == ModeCold && (c.Stream != "" || c.AllShards)
+		awaited := "the store " + objstore.Shown(raw) + " to respond"
+		if prefetches { // the catalog says what to fetch
+			awaited = "the catalog and " + awaited
+		}
+		err = c.waiting(awaited, func() (err error) {
 			switch {
-			case mayBeAway || primary != "":
+			case optional:
 				driver, err = c.openOrAway(ctx, n, spec.Class, raw, primary)
-			case m == ModeCold && (c.Stream != "" || c.AllShards):
+			case prefetches:
 				driver, err = c.openPrefetching(ctx, n, spec.Class, raw)
 			default:
 				driver, err = c.Credentials.OpenDriver(ctx, raw, m)

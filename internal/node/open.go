@@ -97,7 +97,7 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 		return nil, err
 	}
 	n.Layout = c.layoutOf(specs)
-	if err := c.waiting("the catalog "+ShownCatalog(c.Catalog)+": it is not responding, or another process holds its lock", func() error {
+	if err := c.waiting(catalogResponse(c.Catalog), func() error {
 		var err error
 		n.Catalog, err = c.openCatalogFor(ctx, specs, m)
 		return err
@@ -131,7 +131,7 @@ func Open(ctx context.Context, c Config, m Mode) (_ *Node, err error) {
 		}
 		c.Opening.publish(n)
 	}
-	if err := c.waiting("the bucket identity and capability checks", func() error { return c.stamped(ctx, n, m) }); err != nil {
+	if err := c.waiting("the catalog and the bucket, to check that they belong together", func() error { return c.stamped(ctx, n, m) }); err != nil {
 		return n, c.nameSchemas(ctx, err)
 	}
 	stored, err := n.Catalog.Settings(ctx)

@@ -44,6 +44,14 @@ func (c *Config) waiting(what string, do func() error) error {
 	return waiting(c.Logger, what, do)
 }
 
+// catalogResponse describes the wait for a catalog. Only a file can be locked by another process.
+func catalogResponse(raw string) string {
+	if IsPostgres(raw) {
+		return "the database " + ShownCatalog(raw) + " to respond"
+	}
+	return "the catalog " + ShownCatalog(raw) + ": it is not responding, or another process holds its lock"
+}
+
 // ShownCatalog is a catalog's URL without what may be secret.
 func ShownCatalog(raw string) string {
 	u, err := url.Parse(raw)

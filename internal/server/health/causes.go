@@ -32,6 +32,8 @@ var (
 
 const keepRunning = "Leave the writers running; they recover by themselves."
 
+const checkHeartbeats = "After a database outage, this clears within seconds. If it lasts, check its log and its connection to the catalog."
+
 func (dep dependency) slowFor(d Dependencies) bool { return dep.seconds(d) >= dep.limitSeconds }
 
 // slowness is for whom a dependency is slow.

@@ -73,7 +73,7 @@ func (st *Status) absentProblems() (out []Problem) {
 		if st.runsWhileAbsent(address) && !st.databaseImpaired() {
 			out = append(out, Problem{
 				fmt.Sprintf("The writer at %s is running, but its heartbeats do not reach the catalog, so it gets no shards.", address),
-				"Check its log and its connection to the catalog.",
+				checkHeartbeats,
 			})
 		}
 	}

@@ -166,7 +166,7 @@ func (st *Status) memberProblems() (out []Problem) {
 			if m.cutOff {
 				out = append(out, Problem{
 					fmt.Sprintf("The writer at %s is running, but has sent no heartbeat for %v.", m.Address, st.Time.Sub(m.Heartbeat).Round(time.Second)),
-					"Check its log and its connection to the catalog.",
+					checkHeartbeats,
 				})
 			}
 		case memberDegraded:

@@ -96,7 +96,8 @@ func (o *Outage) describe() {
 		o.What += " The bucket holds " + printable.Count(o.StoredSlots, "slot") + " that the catalog does not have yet."
 	}
 	o.What += " Reads, consumers, transactions and deletes wait."
-	o.Next = "Fix this first: " + fix + ". Leave the writers running, because none can start without the database."
+	o.Next = "Fix this first: " + fix + ". Leave the writers running. " +
+		"None can start or take over without the database, so appends to the shards of a stopped writer fail until it returns."
 }
 
 func (o *Outage) appendsText() string {

@@ -185,7 +185,7 @@ func protectedPrefix(prefix string) error {
 }
 
 func uncheckedProtection(cause error) error {
-	return fmt.Errorf("check the deletion protection: %w", cause)
+	return fmt.Errorf("cannot read the deletion protection: %w", cause)
 }
 
 // CheckOutside returns ErrProtected if a stream has one of the protected prefixes.
