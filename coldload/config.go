@@ -42,6 +42,9 @@ type Config struct {
 	Clock func() time.Time
 	// Erasures has the rows that reads omit. By default a Reader has its own cache of its catalog's.
 	Erasures *erasure.Cache
+	// CallerConfirmsEnd omits the check for rows that were acknowledged while the catalog was unavailable.
+	// It is for Strandline's own servers, which make that check themselves.
+	CallerConfirmsEnd bool
 }
 
 // The defaults.

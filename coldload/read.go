@@ -15,6 +15,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/records"
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/mirror"
+	"github.com/strandline/strandline/internal/recovery/storedend"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/objstore"
 	"github.com/strandline/strandline/segment"
@@ -28,6 +29,7 @@ type Reader struct {
 	cfg     Config
 	footers *cache[string, *segment.Footer]
 	mirror  *mirror.Source
+	ends    *storedend.Confirmer
 	reads   atomic.Int64 // under way
 	pages   pages
 	chunks  chunkCache
@@ -50,7 +52,7 @@ func New(cat catalog.Catalog, classes objstore.Classes, cfg Config) (*Reader, er
 	return &Reader{
 		catalog: cat, classes: classes, cfg: cfg,
 		footers: newFooterCache(cfg.Footers), chunks: chunkCache{cache[cachedID, []byte]{maxWeight: cfg.CacheBytes}},
-		mirror: mirror.NewSource(cat, classes), frameGets: semaphore.NewWeighted(frameGetBytes),
+		mirror: mirror.NewSource(cat, classes), ends: storedend.New(cat, classes), frameGets: semaphore.NewWeighted(frameGetBytes),
 	}, nil
 }
 
@@ -75,7 +77,8 @@ func (r *Row) Pos() segment.Pos { return segment.Pos{Epoch: r.Epoch, Seq: r.Seq}
 // in order, each once. The zero from is the first live row, and ErrDeleted of a stream that
 // was deleted and has had no row since; an explicit one below the first live row is
 // ErrTrimmed (ErrDeleted). The zero to is the tip as the catalog has it when the last
-// plan is made, including the rows acknowledged with ack=mirrored.
+// plan is made, including the rows acknowledged with ack=mirrored. If the owner has acknowledged rows
+// that only the bucket has yet, the read waits a few seconds for them, and then fails with catalog.ErrUnavailable.
 //
 // The last pair carries an error if the read could not be completed: nothing is
 // ever skipped silently. Faults of store and catalog come through with their own kinds.
@@ -87,6 +90,10 @@ func (r *Reader) Rows(ctx context.Context, stream string, from, to segment.Pos) 
 func (r *Reader) RowsWithin(ctx context.Context, stream string, from segment.Pos, b Bounds) iter.Seq2[Row, error] {
 	return func(yield func(Row, error) bool) {
 		if err := b.checkEnd(stream); err != nil {
+			yield(Row{}, err)
+			return
+		}
+		if err := r.confirmStreamEnd(ctx, stream, b.To); err != nil {
 			yield(Row{}, err)
 			return
 		}

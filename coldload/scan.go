@@ -54,6 +54,10 @@ func (r *Reader) Scan(ctx context.Context, chain segment.Chain, from segment.Seq
 func (r *Reader) ScanWithin(ctx context.Context, chain segment.Chain, from segment.Seq, b Bounds) iter.Seq2[ShardRow, error] {
 	ctx = witness.Reading(ctx, chain)
 	return func(yield func(ShardRow, error) bool) {
+		if err := r.confirmChainEnd(ctx, chain, b.To.Seq); err != nil {
+			yield(ShardRow{}, err)
+			return
+		}
 		defer r.begin()()
 		sc := &scan{
 			reader: r, chain: chain, next: from, yield: yield, trims: catalog.Trims{},

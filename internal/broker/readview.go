@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/strandline/strandline/internal/chainread"
-	"github.com/strandline/strandline/internal/recovery/witness"
+	"github.com/strandline/strandline/internal/recovery/storedend"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -33,7 +33,8 @@ func (b *Broker) newRowReader() *chainread.Reader {
 		HoldLimit: b.HoldLimit, Poll: b.opts.FollowPoll, Delays: b.Delays, DeletedWithin: b.deletedWithin, MayLag: b.role == RoleCommand,
 	}
 	if b.catalog != nil {
-		r.Ends = witness.MonitorOf(b.catalog, b.parts.Classes)
+		r.Ends = storedend.New(b.catalog, b.parts.Classes)
+		r.Ends.Delays = b.Delays
 	}
 	r.Share(b.opts.heap())
 	return r

@@ -12,7 +12,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/coldload"
-	"github.com/strandline/strandline/internal/chainread"
+	"github.com/strandline/strandline/internal/recovery/storedend"
 	"github.com/strandline/strandline/segment"
 )
 
@@ -93,7 +93,7 @@ func (s *Session) confirmPublished(ctx context.Context) error {
 		return err
 	}
 	for _, err := range s.rows.ConfirmEnds(ctx, rows, nil) {
-		if err := chainread.UnlessUnchecked(err); err != nil {
+		if err := storedend.UnlessUnchecked(err); err != nil {
 			return err
 		}
 	}

@@ -3,12 +3,14 @@ package chainread_test
 import (
 	"context"
 	"errors"
+	"iter"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/strandline/strandline/catalog"
+	"github.com/strandline/strandline/coldload"
 	"github.com/strandline/strandline/internal/broker"
 	"github.com/strandline/strandline/internal/harness/memory"
 	"github.com/strandline/strandline/internal/harness/sitetest"
@@ -90,6 +92,35 @@ func TestFiniteReadsWaitForStoredRows(t *testing.T) {
 		d.writer.NoCatalog.Store(false)
 		reading.Wait()
 	})
+}
+
+func TestProgramsThatUseColdloadGetStoredRows(t *testing.T) {
+	withStoredRows(t, []string{"b", "c"}, func(t *testing.T, d *deployment) {
+		reader := sitetest.Must(coldload.New(d.Cat, d.Classes, coldload.Config{}))(t)
+		expect := func(last segment.Pos, want int, wantErr error) {
+			t.Helper()
+			if n, err := countRows(reader.Rows(t.Context(), stream, segment.Pos{}, last)); n != want || !errors.Is(err, wantErr) {
+				t.Errorf("a read to %v got %d rows and %v, want %d and %v", last, n, err, want, wantErr)
+			}
+			if n, err := countRows(reader.ScanWithin(t.Context(), segment.Chain{Epoch: 1}, 0, coldload.Bounds{To: last})); n != want || !errors.Is(err, wantErr) {
+				t.Errorf("a scan to %v got %d rows and %v, want %d and %v", last, n, err, want, wantErr)
+			}
+		}
+		expect(segment.Pos{Epoch: 1, Seq: 1}, 1, nil)
+		expect(segment.Pos{}, 0, catalog.ErrUnavailable)
+		time.AfterFunc(time.Second, func() { d.writer.NoCatalog.Store(false) })
+		expect(segment.Pos{}, 3, nil)
+	})
+}
+
+func countRows[R any](rows iter.Seq2[R, error]) (n int, _ error) {
+	for _, err := range rows {
+		if err != nil {
+			return n, err
+		}
+		n++
+	}
+	return n, nil
 }
 
 func TestStoredRowsDelayNoReadThatEndsBeforeThem(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/strandline/strandline/catalog"
 	"github.com/strandline/strandline/internal/assign"
+	"github.com/strandline/strandline/internal/recovery/storedend"
 	"github.com/strandline/strandline/internal/recovery/stranded"
 	"github.com/strandline/strandline/localtier"
 	"github.com/strandline/strandline/segment"
@@ -149,7 +150,7 @@ func (r *Reader) chainOrigin(ctx context.Context, c segment.Chain, check endChec
 	row.Chain = c
 	o := r.recordedOriginOf(ctx, &row)
 	switch {
-	case endsBeforeSlots(check.to, &row):
+	case storedend.EndsBeforeSlots(check.to, &row):
 		o.Published = true
 	case o.Complete() && !check.skip:
 		o.noteEnd(r.ConfirmEnd(ctx, &row, check.stream))

@@ -13,6 +13,7 @@ import (
 	"github.com/strandline/strandline/internal/kafka/stored/topic"
 	"github.com/strandline/strandline/internal/kafka/stored/txn"
 	"github.com/strandline/strandline/internal/mirror"
+	"github.com/strandline/strandline/internal/recovery/storedend"
 	"github.com/strandline/strandline/internal/server/memlimit"
 	"github.com/strandline/strandline/internal/streams/erasure"
 	"github.com/strandline/strandline/internal/streams/streamops"
@@ -29,7 +30,7 @@ type Reader struct {
 	Streams  *streamops.Manager
 	Outcomes *txn.Outcomes
 	Topics   *topic.PrefixCache
-	Ends     EndFinder
+	Ends     *storedend.Confirmer
 
 	// LogOf returns the log of a chain if the process owns it now.
 	LogOf func(segment.Chain) Log
@@ -50,7 +51,6 @@ type Reader struct {
 	// MayLag means that a View can be of an earlier epoch than the newest one, as in a command.
 	MayLag bool
 
-	endProbes      endProbes
 	plans          recentPlans
 	sharedRefs     sharedRefs
 	noUnmarkedLoss atomic.Bool // see allUnmarkedLosses

@@ -35,7 +35,7 @@ type rowRange struct {
 }
 
 func newExpiry(cat catalog.Catalog, classes objstore.Classes) (*expiry, error) {
-	reader, err := coldload.New(cat, classes, coldload.Config{})
+	reader, err := coldload.New(cat, classes, coldload.Config{CallerConfirmsEnd: true})
 	return &expiry{catalog: cat, reader: reader, streams: map[string]Amount{}}, err
 }
 

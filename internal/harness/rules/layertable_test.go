@@ -55,7 +55,7 @@ var layers = map[string]layer{
 	"state": { // records that the core and the services share
 		folders: `internal/assign internal/server/isolation internal/mirror internal/streams/forgotten internal/kafka/stored
 			internal/catalog/statetable internal/catalog/standby internal/catalog/formatlevel
-			internal/recovery/witness internal/recovery/journal internal/recovery/stranded
+			internal/recovery/witness internal/recovery/journal internal/recovery/stranded internal/recovery/storedend
 			internal/recovery/lostcommits internal/recovery/catalogfailover`,
 		imports: "segment objstore catalog absorb storage base",
 	},

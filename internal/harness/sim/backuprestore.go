@@ -140,7 +140,7 @@ func (r *restoredSite) restore(ctx context.Context, vault *backup.Destination) (
 
 // readAll reads every stream that a client ever wrote to.
 func (r *restoredSite) readAll(ctx context.Context) error {
-	reader, err := coldload.New(r.catalog, r.classes, coldload.Config{})
+	reader, err := coldload.New(r.catalog, r.classes, coldload.Config{CallerConfirmsEnd: true})
 	if err != nil {
 		return err
 	}

@@ -146,7 +146,7 @@ type bucketRead struct {
 }
 
 func (r *bucketRead) run(ctx context.Context, index *bucketindex.Index) error {
-	reader, err := coldload.New(index.Catalog, index.Reads, coldload.Config{})
+	reader, err := coldload.New(index.Catalog, index.Reads, coldload.Config{CallerConfirmsEnd: true})
 	if err != nil {
 		return err
 	}

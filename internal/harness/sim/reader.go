@@ -33,7 +33,7 @@ func (p *process) runReader() {
 }
 
 func (p *process) newReader(refs int) (*coldload.Reader, error) {
-	return coldload.New(p.catalog, p.classes, coldload.Config{PlanRefs: refs, Window: 2, GapBytes: 100, Footers: 2, ScanRefs: 50, Clock: p.now})
+	return coldload.New(p.catalog, p.classes, coldload.Config{PlanRefs: refs, Window: 2, GapBytes: 100, Footers: 2, ScanRefs: 50, Clock: p.now, CallerConfirmsEnd: true})
 }
 
 // got is a row that a read gave.
@@ -61,7 +61,7 @@ func (p *process) read(ctx context.Context, r *coldload.Reader, rng *rand.Rand) 
 			}
 		}
 		p.hit("read " + readKind(end))
-		p.sim.check.read(p, stream, from, tip, rows, end)
+		p.sim.check.read(p, stream, from, p.keptRows(stream, tip), rows, end)
 		loss, ok := acceptedLoss(end)
 		if !ok || !p.alive() {
 			return
@@ -179,7 +179,7 @@ func (p *process) scan(ctx context.Context, r *coldload.Reader, rng *rand.Rand) 
 		rows = append(rows, row)
 	}
 	p.hit("scan " + readKind(end))
-	p.sim.check.scanned(p, chain, tip, rows, end)
+	p.sim.check.scanned(p, chain, p.keptSeqs(chain, tip), rows, end)
 }
 
 func (k *checker) scanOf(rng *rand.Rand) (segment.Chain, int, bool) {

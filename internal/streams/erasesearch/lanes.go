@@ -59,7 +59,7 @@ func (x *Searcher) newRowSearch(sel *selectedStreams) (*rowSearch, error) {
 	if len(sel.streams) == 1 {
 		lanes = streamLanes
 	}
-	reader, err := coldload.New(x.cat, x.classes, coldload.Config{MemoryBytes: readAheadBytes / int64(lanes), Erasures: x.erasures})
+	reader, err := coldload.New(x.cat, x.classes, coldload.Config{MemoryBytes: readAheadBytes / int64(lanes), Erasures: x.erasures, CallerConfirmsEnd: true})
 	if err != nil {
 		return nil, err
 	}

@@ -182,7 +182,7 @@ func (s *datedScan) firstToKeep(ctx context.Context, plan catalog.Plan, first se
 
 // readFirstToKeep returns the first row within some bounds, or the seq after them.
 func (s *datedScan) readFirstToKeep(ctx context.Context, plan catalog.Plan, from segment.Pos, within coldload.Bounds) (segment.Seq, error) {
-	reader, err := coldload.New(refPlan{s.cat, plan}, s.classes, coldload.Config{Erasures: erasure.None()}) // it needs only times
+	reader, err := coldload.New(refPlan{s.cat, plan}, s.classes, coldload.Config{Erasures: erasure.None(), CallerConfirmsEnd: true}) // it needs only times
 	if err != nil {
 		return 0, err
 	}

@@ -126,7 +126,7 @@ func (m *Manager) hasGaps(ctx context.Context, ref *catalog.Ref) (bool, error) {
 
 // hasRow reports whether a ref has a row, live or not, between two positions inclusive.
 func (m *Manager) hasRow(ctx context.Context, ref refPlan, from, to segment.Pos) (bool, error) {
-	reader, err := coldload.New(ref, m.classes, coldload.Config{Erasures: m.erasures})
+	reader, err := coldload.New(ref, m.classes, coldload.Config{Erasures: m.erasures, CallerConfirmsEnd: true})
 	if err != nil {
 		return false, err
 	}
