@@ -45,8 +45,9 @@ type checker struct {
 	erasures erasureLedger
 	changes  uint64
 
-	storedNext map[segment.Chain]segment.Seq // after the last stored slot that has joined the history
-	condemned  map[segment.Chain]segment.ID  // by the chain's head
+	storedNext   map[segment.Chain]segment.Seq   // after the last stored slot that has joined the history
+	promotedNext []map[segment.Chain]segment.Seq // see notePromotedEnds
+	condemned    map[segment.Chain]segment.ID    // by the chain's head
 
 	lives map[string][]segment.Pos // by stream: the position after its last row, each time it was forgotten
 	ends  map[string]segment.Pos   // likewise, for the streams in the catalog

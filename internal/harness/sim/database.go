@@ -82,6 +82,7 @@ func (s *Sim) promoteStandby() {
 	s.applying.Lock()
 	defer s.applying.Unlock()
 	s.switchCatalog(standby, nil)
+	s.check.notePromotedEnds()
 	s.check.onlyUnacknowledgedVanished()
 }
 

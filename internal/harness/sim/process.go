@@ -31,30 +31,31 @@ type process struct {
 	ctx  context.Context
 	end  context.CancelFunc
 
-	dead          bool                            // Sim.mu
-	responded     map[string]map[string]time.Time // Sim.mu; by address and run, see noteProbe
-	stalledUntil  time.Time                       // Sim.mu
-	counts        map[string]int                  // Sim.mu; calls by identity
-	uuids         map[string]int                  // Sim.mu; made, by directory
-	served        int                             // the main loop's own: how often it opened a writer
-	nonces        atomic.Int64                    // given out
-	stepped       time.Duration                   // Sim.mu; what its clock is ahead
-	finished      bool                            // Sim.mu; of a command
-	doomed        string                          // Sim.mu; the crash point that it is held at
-	held          []chan struct{}                 // Sim.mu; those that are held there, until it is dead
-	readEra       int                             // how often the catalog had been replaced when the current read began
-	readBegan     time.Time                       // of the current read
-	readStart     *liveness                       // when the current read began; nil after the faults
-	rebuilds      bool
-	witnessFailed atomic.Bool // a fault hit one of its requests for the witness
-	audits        bool        // an auditor works in it
-	immune        bool        // nothing befalls it
-	external      bool        // a client, which a rebuild does not stop
-	knowsMinAck   bool        // a writer that started after the minimum was set
-	command       bool        // an operator's: it does not start again by itself
-	removing      string      // the stream that the command deletes by prefix; Sim.applying
-	machine       *machine    // a writer's
-	intercept     func(*call) // a script's hook before each call; may be nil
+	dead           bool                            // Sim.mu
+	responded      map[string]map[string]time.Time // Sim.mu; by address and run, see noteProbe
+	stalledUntil   time.Time                       // Sim.mu
+	counts         map[string]int                  // Sim.mu; calls by identity
+	uuids          map[string]int                  // Sim.mu; made, by directory
+	served         int                             // the main loop's own: how often it opened a writer
+	nonces         atomic.Int64                    // given out
+	stepped        time.Duration                   // Sim.mu; what its clock is ahead
+	finished       bool                            // Sim.mu; of a command
+	doomed         string                          // Sim.mu; the crash point that it is held at
+	held           []chan struct{}                 // Sim.mu; those that are held there, until it is dead
+	readEra        int                             // how often the catalog had been replaced when the current read began
+	readPromotions int                             // the length of checker.promotedNext when it began
+	readBegan      time.Time                       // of the current read
+	readStart      *liveness                       // when the current read began; nil after the faults
+	rebuilds       bool
+	witnessFailed  atomic.Bool // a fault hit one of its requests for the witness
+	audits         bool        // an auditor works in it
+	immune         bool        // nothing befalls it
+	external       bool        // a client, which a rebuild does not stop
+	knowsMinAck    bool        // a writer that started after the minimum was set
+	command        bool        // an operator's: it does not start again by itself
+	removing       string      // the stream that the command deletes by prefix; Sim.applying
+	machine        *machine    // a writer's
+	intercept      func(*call) // a script's hook before each call; may be nil
 
 	resharding atomic.Pointer[epochConstants]   // what its latest reshard requested
 	writer     atomic.Pointer[localtier.Writer] // the last one it served

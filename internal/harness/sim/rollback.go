@@ -68,6 +68,7 @@ func (p *process) beginRead() {
 	p.sim.applying.Lock()
 	defer p.sim.applying.Unlock()
 	p.readEra, p.readBegan = p.sim.switches(), time.Now()
+	p.readPromotions = len(p.sim.check.promotedNext)
 	p.readStart = &liveness{maps.Clone(p.sim.check.live), maps.Clone(p.sim.check.rows)}
 }
 

@@ -137,6 +137,42 @@ func (k *checker) rowsInCatalog(t *timeline) int {
 	return n
 }
 
+// notePromotedEnds follows a promotion that dropped unacknowledged commits.
+func (k *checker) notePromotedEnds() {
+	next := map[segment.Chain]segment.Seq{}
+	for c := range k.rows {
+		next[c] = k.catalogNext(c)
+	}
+	k.promotedNext = append(k.promotedNext, next)
+}
+
+// droppedSinceReadBegan reports whether a promotion during the process's read left the catalog without a seq.
+// Its commit was never acknowledged, so rowsInCatalog had counted it too early.
+func (p *process) droppedSinceReadBegan(c segment.Chain, seq segment.Seq) bool {
+	return slices.ContainsFunc(p.sim.check.promotedNext[p.readPromotions:], func(next map[segment.Chain]segment.Seq) bool { return seq >= next[c] })
+}
+
+// keptRows corrects what rowsInCatalog returned when the read began.
+func (p *process) keptRows(stream string, n int) int {
+	p.sim.applying.Lock()
+	defer p.sim.applying.Unlock()
+	t := p.sim.check.model.stream(stream)
+	for n = min(n, len(t.at)); n > 0 && p.droppedSinceReadBegan(t.chain[n-1], t.at[n-1].Seq); {
+		n--
+	}
+	return n
+}
+
+// keptSeqs is keptRows for a chain's last seq.
+func (p *process) keptSeqs(c segment.Chain, last int) int {
+	p.sim.applying.Lock()
+	defer p.sim.applying.Unlock()
+	for last > 0 && p.droppedSinceReadBegan(c, segment.Seq(last)) {
+		last--
+	}
+	return last
+}
+
 // countStored follows the absorb of a slot.
 func (k *checker) countStored(row *catalog.ChainRow, slot *catalog.SlotRow) {
 	switch {
