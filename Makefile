@@ -77,7 +77,7 @@ release-check: ## everything that CI leaves out, resuming where this commit stop
 # Many of these packages start servers with real deadlines, so fewer run at once.
 test-long: ## in full, the tests that make test skips or reduces, except those of clusters and the simulator
 test-core: ## test-long for the commands, the console, the writer, the auditor, PostgreSQL and MinIO
-test-core: PKGS = ./internal/cli ./catalog/postgres ./localtier ./objstore/s3store ./objstore/miniostore ./internal/auditor ./settle ./reap ./orphan .
+test-core: PKGS = ./internal/cli ./catalog/postgres ./localtier/... ./coldload ./objstore/s3store ./objstore/miniostore ./internal/auditor ./settle ./reap ./orphan .
 test-long test-core:
 	$(GOTEST) -p $$((($(JOBS) * 2 + 1) / 3)) -long $$($(GO) list -e $(PKGS) | sed -e '\|/internal/harness/cluster$$|d' -e '\|/internal/harness/sim$$|d' -e "s|^$$($(GO) list -m)|.|")
 

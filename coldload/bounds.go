@@ -24,7 +24,7 @@ type Bounds struct {
 	// Until omits rows with this timestamp or a later one.
 	Until time.Time
 	// PublishedOnly omits rows that are mirrored but not yet in the bucket. A shard's owner reads
-	// those from its disk.
+	// those from its disk. Such a read also continues if the first bucket cannot be checked for newer rows.
 	PublishedOnly bool
 
 	// Watcher receives the origin of the rows in a read of one stream. It is for Strandline's own

@@ -78,7 +78,8 @@ func (r *Row) Pos() segment.Pos { return segment.Pos{Epoch: r.Epoch, Seq: r.Seq}
 // was deleted and has had no row since; an explicit one below the first live row is
 // ErrTrimmed (ErrDeleted). The zero to is the tip as the catalog has it when the last
 // plan is made, including the rows acknowledged with ack=mirrored. If the owner has acknowledged rows
-// that only the bucket has yet, the read waits a few seconds for them, and then fails with catalog.ErrUnavailable.
+// that are not yet in the catalog, the read waits a few seconds, and fails with catalog.ErrUnavailable if they
+// have not arrived. That check needs the first bucket of the class.
 //
 // The last pair carries an error if the read could not be completed: nothing is
 // ever skipped silently. Faults of store and catalog come through with their own kinds.
@@ -93,7 +94,7 @@ func (r *Reader) RowsWithin(ctx context.Context, stream string, from segment.Pos
 			yield(Row{}, err)
 			return
 		}
-		if err := r.confirmStreamEnd(ctx, stream, b.To); err != nil {
+		if err := r.confirmStreamEnd(ctx, stream, b); err != nil {
 			yield(Row{}, err)
 			return
 		}

@@ -43,6 +43,8 @@ func (r *ShardRow) Pos() segment.Pos { return segment.Pos{Epoch: r.Epoch, Seq: r
 // lost end it before the first of them, with the next row that is there in ScanError.First:
 // the rows of other streams lie between a stream's lost ones, and a scan from there shows them.
 //
+// Like Rows, a scan first waits for acknowledged rows that are not yet in the catalog.
+//
 // The rows of a trim that comes while the scan runs may be shown for half a read grace. The last
 // pair carries an error if the scan could not be completed.
 func (r *Reader) Scan(ctx context.Context, chain segment.Chain, from segment.Seq) iter.Seq2[ShardRow, error] {
@@ -54,7 +56,7 @@ func (r *Reader) Scan(ctx context.Context, chain segment.Chain, from segment.Seq
 func (r *Reader) ScanWithin(ctx context.Context, chain segment.Chain, from segment.Seq, b Bounds) iter.Seq2[ShardRow, error] {
 	ctx = witness.Reading(ctx, chain)
 	return func(yield func(ShardRow, error) bool) {
-		if err := r.confirmChainEnd(ctx, chain, b.To.Seq); err != nil {
+		if err := r.confirmChainEnd(ctx, chain, b); err != nil {
 			yield(ShardRow{}, err)
 			return
 		}

@@ -128,7 +128,7 @@ func (s *shardLog) notReleased(err error) error {
 	}
 	return &ShardError{
 		Chain: s.chain, Dir: s.dir, Doing: "release the lease (all rows are published)", Err: err,
-		Next: fmt.Sprintf("it expires at %s; another writer can take over then, or a restart on this directory can immediately; both need the catalog", s.lease.End().Format(time.RFC3339)),
+		Next: fmt.Sprintf("once the catalog responds, a restart on this directory can resume at once, or another writer can take over after the lease expires at %s", s.lease.End().Format(time.RFC3339)),
 	}
 }
 

@@ -138,7 +138,7 @@ func New(n *node.Node, role Role, o Options) (*Broker, error) {
 		o.Reads.CacheBytes = 0
 	}
 	if role != RoleAuditor {
-		o.Reads.CallerConfirmsEnd = true // chainread does
+		o.Reads.CallerConfirmsEnd = true // chainread confirms the end
 		reader, err := coldload.New(n.Catalog, n.Reads, o.Reads)
 		if err != nil {
 			return nil, err

@@ -47,5 +47,6 @@ func (v *View) confirmPublished(ctx context.Context, q *Query) error {
 	if !q.Published || q.EndConfirmed || endsInCatalog || !v.ownersStore() {
 		return nil
 	}
-	return v.Ends.ConfirmPublished(ctx, v.NewestChain(Selection{Stream: q.Stream, Chain: q.Chain}), q.Stream, q.To)
+	chain := v.NewestChain(Selection{Stream: q.Stream, Chain: q.Chain})
+	return storedend.UnlessUnchecked(v.Ends.ConfirmUpTo(ctx, chain, q.Stream, q.To))
 }

@@ -113,6 +113,24 @@ func TestProgramsThatUseColdloadGetStoredRows(t *testing.T) {
 	})
 }
 
+func TestColdloadFailsIfItCannotProbe(t *testing.T) {
+	withStoredRows(t, nil, func(t *testing.T, d *deployment) {
+		d.append("b")
+		reader, mirrored := sitetest.Must(coldload.New(d.Cat, d.Classes, coldload.Config{}))(t), segment.Pos{Epoch: 1, Seq: 2}
+		if n, err := countRows(reader.Rows(t.Context(), stream, mirrored, segment.Pos{})); n != 1 || err != nil { // it loads the mirror's key
+			t.Fatalf("got %d rows and %v", n, err)
+		}
+		d.GetDelay.Store(int64(time.Hour))
+		defer d.GetDelay.Store(0)
+		if n, err := countRows(reader.Rows(t.Context(), stream, mirrored, segment.Pos{})); !errors.Is(err, objstore.ErrUnavailable) {
+			t.Errorf("got %d rows and %v, want the bucket's error", n, err)
+		}
+		if _, err := countRows(reader.RowsWithin(t.Context(), stream, mirrored, coldload.Bounds{PublishedOnly: true})); err != nil {
+			t.Errorf("published only: %v", err)
+		}
+	})
+}
+
 func countRows[R any](rows iter.Seq2[R, error]) (n int, _ error) {
 	for _, err := range rows {
 		if err != nil {

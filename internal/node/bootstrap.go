@@ -77,7 +77,7 @@ func (f WriterFlags) acks() acklevel.Writer {
 
 // BootstrapWriter is Bootstrap for a writer with flags. Both apply the default acknowledgement.
 func (n *Node) BootstrapWriter(ctx context.Context, flags WriterFlags) (top catalog.Topology, err error) {
-	err = waiting(n.Logger, "the catalog: it is not responding, or another process holds its lock", func() (err error) {
+	err = waiting(n.Logger, "the catalog to respond", func() (err error) {
 		if top, err = n.ensureEpoch(ctx, flags); err != nil {
 			return err
 		}

@@ -19,10 +19,10 @@ func Exhaustive() bool { return InReleaseCheck() }
 // InReleaseCheck reports whether the environment has EXHAUSTIVE=1, which the release check sets.
 func InReleaseCheck() bool { return os.Getenv("EXHAUSTIVE") == "1" }
 
-// Long marks a test that takes seconds, so that make test leaves it to CI.
+// Long marks a test that takes seconds, so that make test leaves it to a slower tier.
 func Long(t testing.TB) {
 	if testing.Short() {
-		t.Skip("left to make test-long")
+		t.Skip("left to a slower tier")
 	}
 }
 

@@ -59,8 +59,8 @@ func (c *Confirmer) ConfirmEnd(ctx context.Context, row *catalog.ChainRow, strea
 	return c.awaitAbsorb(ctx, row.Chain, tail.Next)
 }
 
-// ConfirmPublished is ConfirmEnd for a read that never asks the owner. to is the read's last position, or zero.
-func (c *Confirmer) ConfirmPublished(ctx context.Context, chain segment.Chain, stream string, to segment.Pos) error {
+// ConfirmUpTo is ConfirmEnd for a caller without the chain's row. to is the read's last position, or zero.
+func (c *Confirmer) ConfirmUpTo(ctx context.Context, chain segment.Chain, stream string, to segment.Pos) error {
 	row, err := c.catalog.Chain(ctx, chain)
 	if errors.Is(err, catalog.ErrNotFound) { // the read reports that
 		return nil
@@ -71,7 +71,7 @@ func (c *Confirmer) ConfirmPublished(ctx context.Context, chain segment.Chain, s
 	if EndsBeforeSlots(to, &row) {
 		return nil
 	}
-	return UnlessUnchecked(c.ConfirmEnd(ctx, &row, stream))
+	return c.ConfirmEnd(ctx, &row, stream)
 }
 
 // UnlessUnchecked is for a request that accepts only published rows, and so must work without the first bucket.

@@ -32,7 +32,7 @@ var (
 
 const keepRunning = "Leave the writers running; they recover by themselves."
 
-const checkHeartbeats = "After a database outage, this clears within seconds. If it lasts, check its log and its connection to the catalog."
+const checkHeartbeats = "After a database outage, this clears within seconds. If it persists, check the writer's log and its connection to the catalog."
 
 func (dep dependency) slowFor(d Dependencies) bool { return dep.seconds(d) >= dep.limitSeconds }
 

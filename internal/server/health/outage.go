@@ -97,7 +97,7 @@ func (o *Outage) describe() {
 	}
 	o.What += " Reads, consumers, transactions and deletes wait."
 	o.Next = "Fix this first: " + fix + ". Leave the writers running. " +
-		"None can start or take over without the database, so appends to the shards of a stopped writer fail until it returns."
+		"None can start or take over until the database returns, so appends to the shards of a stopped writer fail."
 }
 
 func (o *Outage) appendsText() string {
