@@ -66,15 +66,6 @@ func (t *tx) absorb(a *catalog.Absorb) (out catalog.Absorbed, err error) {
 	if out.Inserted, out.Dead, err = t.absorbRefs(slots, &row, in); err != nil {
 		return out, err
 	}
-	var markers []catalog.Armed
-	for _, a := range slots {
-		t.insertSlot(&a.Slot, a.Key, *in.settles)
-		if *in.settles {
-			row.AddTransit(&a.Slot)
-			markers = append(markers, catalog.Armed{ID: catalog.SettleID(row.Chain, a.Slot.ID), Class: a.Class})
-		}
-	}
-	t.armAll(catalog.DutySettle, markers, 0)
 	if err = t.advanceChain(slots, &row, in); err == nil && t.mirroring() {
 		err = t.absorbMirrored(slots, row.Term)
 	}
@@ -142,15 +133,20 @@ func (t *tx) insertSlot(s *catalog.SlotRow, key string, owed bool) {
 		column.Nanos(s.Sealed), s.Closed, s.Void, owed, key)
 }
 
-// advanceChain moves the chain's cursors, consumers and term over the slots.
+// advanceChain records each slot, and moves the chain's cursors, consumers and term over it.
 func (t *tx) advanceChain(slots []*catalog.Absorb, row *catalog.ChainRow, in *absorbing) error {
-	term, slowestMoved := in.term, false
+	term := in.term
 	for _, a := range slots {
-		next, moved := catalog.AdvanceChain(row, a, term)
-		term, slowestMoved = &next, slowestMoved || moved
-	}
-	if slowestMoved {
-		t.armTrim(row.Chain, in.settings)
+		t.insertSlot(&a.Slot, a.Key, *in.settles)
+		if *in.settles {
+			row.AddTransit(&a.Slot)
+			t.arm(catalog.DutySettle, catalog.SettleID(row.Chain, a.Slot.ID), a.Class, 0)
+		}
+		next, slowestMoved := catalog.AdvanceChain(row, a, term)
+		if slowestMoved {
+			t.armTrim(row.Chain, in.settings)
+		}
+		term = &next
 	}
 	t.exec(`INSERT INTO term VALUES ($1::int8, $2::int8, $3, $4, $5, $6, $7)
  ON CONFLICT (epoch, shard, term) DO UPDATE SET first = excluded.first, last = excluded.last, last_seq = excluded.last_seq`,
