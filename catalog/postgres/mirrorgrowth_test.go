@@ -30,10 +30,22 @@ func TestHiddenSnapshotLimitsTheMirror(t *testing.T) {
 	defer func() { w.ok(holder.Close(ctx)); w.ok(deleter.Close(ctx)) }()
 	must(holder.Exec(ctx, hideSessions))
 	table := pgx.Identifier{d.schema, "mirror"}.Sanitize()
+	vacuums := func() (n int64) {
+		w.ok(deleter.QueryRow(ctx, "SELECT pg_stat_get_vacuum_count($1::text::regclass)", table).Scan(&n))
+		return n
+	}
 	check := func() error {
 		d.vacuum.retryAt = time.Time{}
-		defer d.reclaim.done.Wait()
-		return w.CheckVacuum(ctx, limit)
+		began, before := d.reclaim.began, vacuums()
+		err := w.CheckVacuum(ctx, limit)
+		d.reclaim.done.Wait()
+		// PostgreSQL 14 delivers statistics with a delay, in which this test could write several limits.
+		for deadline := time.Now().Add(time.Minute); !d.reclaim.began.Equal(began) && vacuums() == before; time.Sleep(50 * time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatal("the statistics do not show the vacuum")
+			}
+		}
+		return err
 	}
 	var row int64
 	fill := func() error {
