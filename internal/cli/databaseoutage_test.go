@@ -3,6 +3,9 @@ package cli
 import (
 	"encoding/json"
 	"net/http"
+	"os"
+	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -26,9 +29,9 @@ func TestConsoleAndCommandsInADatabaseOutage(t *testing.T) {
 	direct := inBackground(func() (result, error) {
 		return cli(t, "", "status", "--dir", dir, "--catalog", database.DSN()), nil
 	})
-	unaddressed := inBackground(func() (result, error) {
-		return cli(t, "lost\n", "append", "s", "--dir", dir, "--catalog", database.DSN()), nil
-	})
+	settings := filepath.Join(t.TempDir(), "strandline.yaml")
+	stopOnError(t, os.WriteFile(settings, []byte("catalog: "+strconv.Quote(database.DSN())+"\n"), 0o600))
+	unaddressed := inBackground(func() (result, error) { return cli(t, "refused\n", "append", "s", "--config", settings), nil })
 	run("during\n", "append", "s").want(t, exitOK)
 	eventually(t, "ready reports the outage", func() bool { return strings.Contains(run("", "ready").out, continuing) })
 
